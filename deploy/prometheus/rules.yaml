@@ -221,7 +221,7 @@ groups:
               onceover_failover_findings{
                 severity=~"problem|risk",
                 code!~"clients-unknown|copy-has-duplicates|records-left-out",
-                code!~"copy-starts-earlier|copy-starts-later|unread-deleted",
+                code!~"copy-starts-earlier|copy-starts-later|source-gap-passed|unread-deleted",
                 code!~"group-config-differs|group-only-on-target|group-reads-aborted|group-reads-deleted",
                 code!~"access-too-wide|copy-unprotected|process-stepped-aside"
               }
@@ -243,7 +243,7 @@ groups:
             onceover_failover_findings{
               severity="risk",
               code!~"clients-unknown|copy-has-duplicates|records-left-out",
-              code!~"copy-starts-earlier|copy-starts-later|unread-deleted",
+              code!~"copy-starts-earlier|copy-starts-later|source-gap-passed|unread-deleted",
               code!~"group-config-differs|group-only-on-target|group-reads-aborted|group-reads-deleted"
             }
           ) > 0

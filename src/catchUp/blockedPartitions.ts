@@ -31,6 +31,7 @@ export class BlockedPartitions {
   #leftOut: (topic: string) => string | null
   readonly #whyStopped: (topic: string) => string | null
   #whyStuck: (name: string) => string | null = () => null
+  #describeGap: (name: string) => string | null = () => null
   /** Keyed by source partition, then by target topic: a transform may route one partition to several. */
   readonly #refusals = new Map<string, Map<string, Refusal>>()
   /** Each partition's count of mirrored records, and the time when it last changed. */
@@ -58,6 +59,11 @@ export class BlockedPartitions {
   /** `whyStuck` returns why the source will not deliver a partition, or null. */
   watchSource(whyStuck: (name: string) => string | null): void {
     this.#whyStuck = whyStuck
+  }
+
+  /** `describeGap` returns the source gap that blocks a partition, or null. */
+  watchGaps(describeGap: (name: string) => string | null): void {
+    this.#describeGap = describeGap
   }
 
   #recordRefusal(name: string, topic: string, reason: string, atMs: number): void {
@@ -96,9 +102,12 @@ export class BlockedPartitions {
   /**
    * Returns why the partition is abandoned, or null to keep waiting. It is abandoned after 30 seconds in which its topic
    * was not mirrored, its target topic was missing, its truncated log waited for the operator, or the target rejected a record
-   * and accepted no other. A paused or promoted one is abandoned at once, as is one that the share group cannot deliver.
+   * and accepted no other. A paused or promoted one is abandoned at once, as is one that has a source gap, or that the share
+   * group cannot deliver.
    */
   abandonReason(name: string, atMs: number): string | null {
+    const gap = this.#describeGap(name)
+    if (gap !== null) return gap
     const stopped = this.#whyStopped(topicIn(name)) ?? this.#whyStuck(name)
     if (stopped !== null) return `${name} is not mirrored to its end: ${stopped}`
     const leftOut = this.#leftOut(topicIn(name))

@@ -4,7 +4,10 @@ import { aboutTopic, type Finding, makeFinding } from "../flow/findings/finding.
 import { ACCEPT_GAP, listStoredGaps, type StoredGap } from "../flow/storedGaps.ts"
 import { listUsedTopics, type TopicSnapshot } from "./snapshot.ts"
 
-const reportGaps = (code: "source-gap" | "source-gap-passed", gaps: ReadonlyArray<StoredGap>): ReadonlyArray<Finding> =>
+export const reportGaps = (
+  code: "source-gap" | "source-gap-passed",
+  gaps: ReadonlyArray<StoredGap>
+): ReadonlyArray<Finding> =>
   [...Map.groupBy(gaps, ({ topic }) => topic)].map(([topic, own]) => {
     const latest = own.reduce((a, b) => b.foundAtMs > a.foundAtMs ? b : a)
     const records = own.reduce((sum, gap) => sum + gap.records + gap.earlierRecords, 0)
@@ -18,13 +21,19 @@ const reportGaps = (code: "source-gap" | "source-gap-passed", gaps: ReadonlyArra
     return makeFinding(code, aboutTopic(topic), sentences.join(". "), { records, remedies })
   })
 
-export const assessGaps = (snapshot: TopicSnapshot): ReadonlyArray<Finding> => {
-  const { flow, records } = snapshot
-  const used = new Set(listUsedTopics(snapshot).map(({ source }) => source))
+/** The findings about these topics' gaps. */
+export const describeGaps = (
+  { flow, records }: Pick<TopicSnapshot, "flow" | "records">,
+  topics: ReadonlyArray<{ readonly source: string }>
+): ReadonlyArray<Finding> => {
+  const used = new Set(topics.map(({ source }) => source))
   const gaps = listStoredGaps(records).filter(({ topic }) => used.has(topic))
-  const stopsFlow = ({ isAccepted }: StoredGap): boolean => !isAccepted && flow.onSourceGap === "fail"
+  const isBlocking = ({ isAccepted }: StoredGap): boolean => !isAccepted && flow.onSourceGap === "fail"
   return [
-    ...reportGaps("source-gap", gaps.filter(stopsFlow)),
-    ...reportGaps("source-gap-passed", gaps.filter((gap) => !stopsFlow(gap)))
+    ...reportGaps("source-gap", gaps.filter(isBlocking)),
+    ...reportGaps("source-gap-passed", gaps.filter((gap) => !isBlocking(gap)))
   ]
 }
+
+export const assessGaps = (snapshot: TopicSnapshot): ReadonlyArray<Finding> =>
+  describeGaps(snapshot, listUsedTopics(snapshot))

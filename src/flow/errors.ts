@@ -35,7 +35,7 @@ export class StoppedAtRecord extends FlowStopped {
 /** The flow has stopped cleanly to switch to another binding, and restarts at once. */
 export class GuaranteeChanged extends plainError("GuaranteeChanged") {}
 
-/** The flow has stopped cleanly to start a replay or to open its offset map, and restarts at once. */
+/** The flow has stopped cleanly to start a replay, to open its offset map or to pass an accepted gap, and restarts at once. */
 export class RestartRequested extends plainError("RestartRequested") {}
 
 /** The brokers respond, but lack something that the flow needs (requirements.ts). More brokers may yet join, so the flow retries. */

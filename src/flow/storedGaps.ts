@@ -109,7 +109,7 @@ export interface GapRules {
   /** The offsets that a replay mirrors again although the target has them. Their deletion loses nothing. */
   readonly listMirroredBefore: (at: SourcePartition) => RangeSet
   /**
-   * A gap below this offset is reported, but does not stop the flow and its other topics. The records were stranded, or had
+   * A gap below this offset is reported, but does not block its partition. The records were stranded, or had
    * waited for `reverse`, so the oldest were about to expire.
    */
   readonly findAcceptedEnd: (at: SourcePartition) => number

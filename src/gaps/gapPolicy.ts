@@ -1,18 +1,18 @@
 /**
- * Applies on.source.gap, for both modes and for every command. A gap is logged and stored before the flow passes it or stops,
+ * Applies on.source.gap, for both modes and for every command. A gap is logged and stored before the flow passes it,
  * because a share group leaves no trace of what it has skipped.
  *
  * A gap is "deleted" if the flow had certainly not read it, and "undetermined" if it may have held no record to mirror. It is
- * "truncated" or "rewound" if the log has lost its end. An accepted gap is only a warning, and any other stops the flow.
+ * "truncated" or "rewound" if the log has lost its end. An accepted gap is only a warning, and any other blocks its partition.
+ * Every process derives that from the stored gap, so the block outlasts a restart, and ends once the record shows the gap as accepted.
  */
-import { Clock, Deferred, Effect, Semaphore } from "effect"
+import { Clock, Effect, Semaphore } from "effect"
 import { getTurn } from "../flow/commands/turns.ts"
 import type { ResolvedFlow } from "../config/types.ts"
 import type { Log } from "../util/log.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import type { ControlLog } from "../flow/control/controlLog.ts"
 import {
-  ACCEPT_GAP,
   findStoredGap,
   type GapRules,
   keepTruncations,
@@ -23,6 +23,7 @@ import {
 } from "../flow/storedGaps.ts"
 import type { FoundGap } from "./sourceGaps.ts"
 import { partitionNameOf } from "../kafka/wire/partitionName.ts"
+import { Signal } from "../util/signal.ts"
 
 export type GapStore = Pick<ControlLog, "cached" | "read" | "write">
 
@@ -33,8 +34,6 @@ interface GapPolicyOptions {
   readonly findHeartbeats: (gaps: ReadonlyArray<FoundGap>) => Effect.Effect<ReadonlySet<string>>
   readonly log: Log
   readonly countRecords: (records: number) => void
-  /** Completed with the reason when a gap must stop the flow. */
-  readonly stop: Deferred.Deferred<string>
 }
 
 type Generation = Pick<FoundGap, "generation">
@@ -50,22 +49,30 @@ export class GapPolicy {
   readonly #lock = Semaphore.makeUnsafe(1)
   /** For the gaps that are being decided under the lock. */
   #heartbeats: ReadonlySet<string> = new Set()
+  /** By partition name. A recreated topic inherits the block, because its copy still lacks the records. */
+  readonly #blocking = new Map<string, StoredGap>()
+  /** Notified when a gap begins to block a partition. */
+  readonly blocked = new Signal()
 
   constructor(options: GapPolicyOptions) {
     this.#options = options
     this.#rules = makeGapRules(options.store.cached)
   }
 
-  /** Null if the flow may go on. */
-  get stopReason(): Effect.Effect<string | null> {
-    const { stop } = this.#options
-    return Effect.suspend(() => Deferred.isDoneUnsafe(stop) ? Deferred.await(stop) : Effect.succeed(null))
+  /** One gap for each blocked partition. */
+  get blocking(): ReadonlyArray<StoredGap> {
+    return [...this.#blocking.values()]
+  }
+
+  /** The gap that blocks the partition with this name, if any. */
+  findBlocking(name: string): StoredGap | undefined {
+    return this.#blocking.get(name)
   }
 
   #accepts(gap: FoundGap): boolean {
     if (gap.isAccepted || gap.kind === "undetermined" || this.#options.flow.onSourceGap === "continue") return true
     if (this.#heartbeats.has(gap.topic)) return true
-    // Records that were stranded or had waited for `reverse` were about to expire, which must not stop the other topics.
+    // Records that were stranded or had waited for `reverse` were about to expire, which must not hold up the newer ones.
     return gap.kind === "deleted" && gap.to <= this.#rules.findAcceptedEnd(gap)
   }
 
@@ -100,18 +107,21 @@ export class GapPolicy {
     this.#options.log(this.#accepts(gap) ? "warn" : "error", gap.message, event)
   }
 
-  /** Accepts these stored gaps, or stops the flow. */
+  /** Accepts these stored gaps, or blocks their partitions. */
   readonly #decide = Effect.fnUntraced({ self: this }, function*(this: GapPolicy, gaps: ReadonlyArray<StoredGap>) {
-    const { stop, store } = this.#options
+    const { store } = this.#options
     const open = gaps.filter(({ isAccepted }) => !isAccepted)
     const accepted = open.filter((gap) => this.#accepts(gap))
+    for (const gap of open.filter((one) => !this.#accepts(one))) {
+      const isNew = !this.#blocking.has(partitionNameOf(gap))
+      this.#blocking.set(partitionNameOf(gap), gap)
+      if (isNew) this.blocked.notify()
+    }
     for (const gap of accepted) this.#announce(gap)
     yield* store.write(accepted.map((gap) => toGapRecord({ ...gap, isAccepted: true })))
-    const fatal = open.find((gap) => !this.#accepts(gap))
-    if (fatal !== undefined) yield* Deferred.succeed(stop, `${fatal.message} (on.source.gap is fail). ${ACCEPT_GAP}`)
   })
 
-  /** Once this has succeeded, the gaps are stored, and `stopReason` reflects them. */
+  /** Once this has succeeded, the gaps are stored, and `blocking` reflects them. */
   report(gaps: ReadonlyArray<FoundGap>): Effect.Effect<void, WireError> {
     if (gaps.length === 0) return Effect.void
     return this.#lock.withPermit(Effect.gen({ self: this }, function*() {
@@ -130,13 +140,16 @@ export class GapPolicy {
     }))
   }
 
-  /** Decides on the gaps in these topics that an earlier run or another process has stored. */
+  /** Decides on the gaps in these topics that an earlier run or another process has stored, and lifts the blocks that have ended. */
   enforce(topics: ReadonlyArray<{ readonly source: string }>): Effect.Effect<void, WireError> {
     return this.#lock.withPermit(Effect.gen({ self: this }, function*() {
       const { findHeartbeats, store } = this.#options
       const names = new Set(topics.map(({ source }) => source))
-      const open = listStoredGaps(store.cached())
-        .filter(({ isAccepted, topic }) => !isAccepted && names.has(topic) && this.#rules.isWatched(topic))
+      const unaccepted = listStoredGaps(store.cached())
+        .filter(({ isAccepted, topic }) => !isAccepted && this.#rules.isWatched(topic))
+      const stillOpen = new Set(unaccepted.map(partitionNameOf))
+      for (const name of this.#blocking.keys()) if (!stillOpen.has(name)) this.#blocking.delete(name)
+      const open = unaccepted.filter(({ topic }) => names.has(topic))
       if (open.length === 0) return
       this.#heartbeats = yield* findHeartbeats(open)
       yield* this.#decide(open)

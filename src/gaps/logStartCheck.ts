@@ -253,7 +253,7 @@ export const makeLogStartCheck = (policy: GapPolicy, current: () => ControlRecor
     yield* policy.report([...inUnbegun, ...inBegun])
     for (const topic of unpaused) checked.set(topic.source, summarize(topic))
     return {
-      /** Write these unless a gap stops the flow. The gaps are then not found again. */
+      /** Once these are written, the gaps are not found again. */
       records: planLogStarts(records, watched.filter(({ isNew }) => !isNew), inUnbegun),
       /** Write these only when the lanes are about to start, and after a share group's offsets were checked for gaps. */
       firstRecords: [

@@ -17,7 +17,7 @@ import { accountFor, type PartitionFacts } from "../flow/account.ts"
 import type { GapRules, StoredGap } from "../flow/storedGaps.ts"
 import { isPurgedByStreams } from "../kafka/admin/streamsPurges.ts"
 
-/** What a detector passes to the gap policy. With `isAccepted`, the gap is reported but never stops the flow. */
+/** What a detector passes to the gap policy. With `isAccepted`, the gap is reported but never blocks its partition. */
 export type FoundGap = Omit<StoredGap, "earlierRecords" | "foundAtMs" | "turn">
 
 export interface SourceGap extends SourcePartition {

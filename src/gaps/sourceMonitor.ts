@@ -1,5 +1,5 @@
 /** Connects the detection of source gaps to the gap policy. */
-import { Deferred, Effect } from "effect"
+import { Effect } from "effect"
 import type { ResolvedFlow } from "../config/types.ts"
 import type { FlowMetrics } from "../metrics/flowMetrics.ts"
 import type { EndOffsets } from "../kafka/admin/endOffsets.ts"
@@ -11,6 +11,7 @@ import { type GapRules, makeGapRules } from "../flow/storedGaps.ts"
 import { type LogStartCheck, makeLogStartCheck } from "./logStartCheck.ts"
 import type { GapError } from "../kafka/group/errors.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
+import { partitionNameOf } from "../kafka/wire/partitionName.ts"
 import { findGap, type FoundGap } from "./sourceGaps.ts"
 import { confirmHeartbeats } from "../topics/heartbeatContents.ts"
 import { isHeartbeatTopic } from "../topics/naming.ts"
@@ -41,8 +42,6 @@ interface MonitoredFlow {
   readonly state: FlowState
   readonly metrics: Pick<FlowMetrics, "sourceGap">
   readonly log: Log
-  /** Completed with the reason when a gap must stop the flow. */
-  readonly gap: Deferred.Deferred<string>
   /** A command checks for gaps, and no lane is about to read. */
   readonly isPreview?: boolean
 }
@@ -54,7 +53,7 @@ export type GapMonitor = SourceMonitor & Required<Pick<SourceMonitor, "gapRules"
 }
 
 export const makeSourceMonitor = (
-  { flow, gap, isPreview = false, log, metrics, state }: MonitoredFlow,
+  { flow, isPreview = false, log, metrics, state }: MonitoredFlow,
   source: Cluster,
   store: GapStore
 ): GapMonitor => {
@@ -63,7 +62,7 @@ export const makeSourceMonitor = (
     const named = gaps.filter(({ topic }) => isHeartbeatTopic(flow, topic))
     return confirmHeartbeats(source, named.map(({ topic, topicId }) => ({ name: topic, id: topicId })))
   }
-  const policy = new GapPolicy({ flow, store, findHeartbeats, log, countRecords: metrics.sourceGap, stop: gap })
+  const policy = new GapPolicy({ flow, store, findHeartbeats, log, countRecords: metrics.sourceGap })
   return {
     cluster: source,
     groupId: flow.groupId,
@@ -82,24 +81,17 @@ export const makeSourceMonitor = (
 
 /**
  * The monitor of a flow that is not running, for a command. Like a flow that has just started, it has acknowledged nothing, so its
- * state is empty. No metric counts its gaps, and `policy.stopReason` shows whether one would stop the flow.
+ * state is empty. No metric counts its gaps, and `policy.blocking` has those that would block a partition.
  */
-export const makePreviewMonitor = Effect.fnUntraced(
-  function*(flow: ResolvedFlow, source: Cluster, store: GapStore, log: Log) {
-    const mode = flow.groupProtocol.value
-    const state = new FlowState({ ...flow, mode, lanes: 0, wanted: flow.deliveryGuarantee, wallMs: 0 })
-    const gap = yield* Deferred.make<string>()
-    return makeSourceMonitor(
-      { flow, state, log, gap, metrics: { sourceGap: () => {} }, isPreview: true },
-      source,
-      store
-    )
-  }
-)
+export const makePreviewMonitor = (flow: ResolvedFlow, source: Cluster, store: GapStore, log: Log): GapMonitor => {
+  const mode = flow.groupProtocol.value
+  const state = new FlowState({ ...flow, mode, lanes: 0, wanted: flow.deliveryGuarantee, wallMs: 0 })
+  return makeSourceMonitor({ flow, state, log, metrics: { sourceGap: () => {} }, isPreview: true }, source, store)
+}
 
 /**
  * Applies the gap policy to a consumer's position that the source no longer has. Returns the offset at which the consumer resumes,
- * or null if the flow stops.
+ * or null if the gap blocks the partition.
  */
 export const resolveConsumerGap = Effect.fnUntraced(function*(
   monitor: GapMonitor,
@@ -119,5 +111,5 @@ export const resolveConsumerGap = Effect.fnUntraced(function*(
     ? { kind: "deleted" as const, from, to }
     : { kind: "rewound" as const, from: to, to: from }
   yield* monitor.policy.report([{ ...at, ...range, records, message, isAccepted: false }])
-  return (yield* monitor.policy.stopReason) === null ? to : null
+  return monitor.policy.findBlocking(partitionNameOf(at)) === undefined ? to : null
 })

@@ -33,11 +33,11 @@ export interface GuardContext extends Omit<ConnectedFlow, "naming"> {
   readonly isTakenOver?: ((topic: string) => boolean) | undefined
   /** Only in a running flow. */
   readonly orderReplays?: (orders: ReadonlyArray<ReplayOrder>) => Effect.Effect<boolean, WireError | ReplayRefused>
-  /** Applies on.source.gap to these topics. Returns why the flow must not start, or the records to write when it does. */
+  /** Applies on.source.gap to these topics. Returns the records to write when the flow starts. */
   readonly findSourceGap: (
     context: GapContext,
     topics: ReadonlyArray<MirroredTopic>
-  ) => Effect.Effect<{ readonly refusal: string | null; readonly records: ReadonlyArray<ControlRecord> }, WireError>
+  ) => Effect.Effect<ReadonlyArray<ControlRecord>, WireError>
 }
 
 export interface Facts extends GuardContext, Omit<TopicSelection, "onTarget"> {

@@ -1,6 +1,6 @@
 /**
  * Detects records that the source deleted before the flow mirrored them. The check precedes the first fetch, because a share
- * group then skips the gap silently. Unlike other guards it writes even if it refuses the start: it stores the gap.
+ * group then skips the gap silently. Unlike other guards it writes at once: it stores the gap, which then blocks its partition.
  */
 import { Effect } from "effect"
 import { makeDoneLookup } from "../gaps/doneLookup.ts"
@@ -9,11 +9,10 @@ import { loadDone } from "../gaps/doneOffsets.ts"
 import type { GapMonitor } from "../gaps/sourceMonitor.ts"
 import type { GuardContext } from "./facts.ts"
 import type { Guard } from "./guard.ts"
-import { aboutFlow, makeFinding } from "../flow/findings/finding.ts"
 
 /**
  * Runs both detectors once: the check of the log start offsets against what is stored, and a lag poll, which checks the group's
- * offsets. They report to the gap policy, which decides whether the flow is refused.
+ * offsets. They report to the gap policy, which decides whether a partition is blocked.
  */
 export const watchSourceGaps = (monitor: GapMonitor): GuardContext["findSourceGap"] =>
   Effect.fnUntraced(function*(context, topics) {
@@ -29,13 +28,10 @@ export const watchSourceGaps = (monitor: GapMonitor): GuardContext["findSourceGa
       topics: () => topics,
       onLag: () => {}
     }
+    // The lag poll's gaps count even if the first check has failed.
     const checked = yield* Effect.exit(monitor.checkLogStarts(context, topics))
-    const observed = yield* Effect.exit(observeLag(tracker))
-    // A gap in one partition counts even if a later request fails.
-    const refusal = yield* monitor.policy.stopReason
-    if (refusal !== null) return { refusal, records: [] }
-    yield* observed
-    return { refusal, records: (yield* checked).records }
+    yield* observeLag(tracker)
+    return (yield* checked).records
   })
 
 export const sourceGap: Guard = {
@@ -46,8 +42,7 @@ export const sourceGap: Guard = {
     function*(facts) {
       const { binding, clusters, findSourceGap, flow, topics } = facts
       const lookup = yield* makeDoneLookup(clusters, flow.name, { isRequired: binding === "ledger" })
-      const { records, refusal } = yield* findSourceGap({ ...facts, ...lookup }, topics)
-      return { findings: refusal === null ? [] : [makeFinding("source-gap", aboutFlow(flow.name), refusal)], records }
+      return { findings: [], records: yield* findSourceGap({ ...facts, ...lookup }, topics) }
     }
   )
 }

@@ -33,8 +33,6 @@ interface AwaitOptions<E>
   readonly blocked: BlockedPartitions
   /** on.source.gap is not `fail`. */
   readonly acceptsGaps: boolean
-  /** The flow is about to fail, so it must not report that it has caught up. */
-  readonly isFailing: () => boolean
 }
 
 /** Source topics that do not exist were reported when the end offsets were taken, so they are not reported again. */
@@ -87,7 +85,7 @@ export class CatchUp {
 
   awaitGoal<E>(progress: ProgressTracker, options: AwaitOptions<E>): Effect.Effect<void, WireError | E> {
     return Effect.gen({ self: this }, function*() {
-      const { acceptsGaps, blocked, guards, isFailing, lastStep = NOTHING_MISSED, topics } = options
+      const { acceptsGaps, blocked, guards, lastStep = NOTHING_MISSED, topics } = options
       const miss = (message: string): void => void this.#missed.add(message)
       yield* awaitGoal(progress, {
         ...options,
@@ -96,7 +94,6 @@ export class CatchUp {
         onTruncated: acceptsGaps ? (message) => progress.log("warn", message) : miss,
         onAbandoned: miss
       })
-      if (isFailing()) return
       guards.expectLastPass()
       yield* Effect.ignore(Effect.timeout(topics.refresh, LAST_REFRESH_MS))
       for (const message of yield* lastStep) miss(message)

@@ -10,7 +10,6 @@ import { doneEnd } from "../txn/ledger/positions.ts"
 import type { SharedLedger } from "../txn/ledger/sharedLedger.ts"
 import type { CatchUp } from "./catchUp.ts"
 import { listProcesses } from "../flow/control/otherProcesses.ts"
-import { FlowStopped } from "../flow/errors.ts"
 import { refreshDone } from "../gaps/doneOffsets.ts"
 import { toDoneLookup } from "../gaps/doneLookup.ts"
 import { stopIfFatal } from "../start/ledgerWatch.ts"
@@ -20,7 +19,7 @@ import { shareRefresh } from "../topics/sharedRefresh.ts"
 import { firstOffsetToMirror } from "../topics/topicIds.ts"
 import { TOPIC_REFRESH } from "../topics/flowTopics.ts"
 import type { FlowHandle } from "./flowHandle.ts"
-import { followStoredGaps } from "./gapCheck.ts"
+import { followStoredGaps, makeGapBlocks } from "./gapCheck.ts"
 import { watchGuarantee } from "./guarantee.ts"
 import { superviseLanes } from "./laneSupervisor.ts"
 import { updateSubscriptions, watchTopicStates } from "./subscriptions.ts"
@@ -73,9 +72,9 @@ const runStartedFlow = Effect.gen(function*() {
   if (!stopping()) yield* Effect.provide(Effect.scoped(mirror), laneLayer, { local: true })
 })
 
-/** Runs the lanes and the background tasks. Afterwards it fails with the source gap or the restart that has ended them, if any. */
+/** Runs the lanes and the background tasks. Afterwards it fails with the restart that has ended them, if any. */
 const mirror = Effect.gen(function*() {
-  const { catchUp, gap, rebind, stopping } = yield* Flow
+  const { catchUp, rebind, stopping } = yield* Flow
   const ledger = yield* Ledger
   const truncations = yield* Truncations
   const tracker = yield* trackProgress(ledger.ledger)
@@ -102,7 +101,6 @@ const mirror = Effect.gen(function*() {
     yield* Effect.ignore(Effect.timeout(observeLag(progress), LAST_CHECK_TIMEOUT_MS))
   }
   if (truncations !== null) yield* Effect.ignore(Effect.timeout(truncations.storeEnds, LAST_CHECK_TIMEOUT_MS))
-  if (Deferred.isDoneUnsafe(gap)) return yield* new FlowStopped({ what: yield* Deferred.await(gap) })
   if (Deferred.isDoneUnsafe(rebind) && !stopping()) return yield* Effect.fail(yield* Deferred.await(rebind))
 })
 
@@ -207,14 +205,16 @@ const makeLastStep = Effect.gen(function*() {
 })
 
 const awaitCaughtUp = Effect.fnUntraced(function*(catchUp: CatchUp, progress: ProgressTracker) {
-  const { flow, gap } = yield* Flow
+  const { flow } = yield* Flow
   const { controlLog: { read }, leadership } = yield* Control
   const clusters = yield* Clusters
   const ledger = yield* Ledger
   const checkLogs = (yield* Truncations)?.finish ?? Effect.succeed([])
+  // A partition that has no record after its gap looks caught up.
+  const listGaps = Effect.sync((yield* makeGapBlocks).describeAll)
   yield* catchUp.awaitGoal(progress, {
     ...yield* Topics,
-    lastStep: Effect.zipWith(checkLogs, yield* makeLastStep, (truncated, others) => [...truncated, ...others]),
+    lastStep: Effect.map(Effect.all([checkLogs, yield* makeLastStep, listGaps]), (missed) => missed.flat()),
     byLedger: ledger.progress,
     repaired: offsetModeOf(flow).resumesFromTarget ?
       (abandonReason) =>
@@ -225,8 +225,7 @@ const awaitCaughtUp = Effect.fnUntraced(function*(catchUp: CatchUp, progress: Pr
       onSuccess: (processes) => (processes?.length ?? 0) > 1,
       onFailure: () => false
     }),
-    acceptsGaps: flow.onSourceGap !== "fail",
-    isFailing: () => Deferred.isDoneUnsafe(gap)
+    acceptsGaps: flow.onSourceGap !== "fail"
   })
 })
 
@@ -236,7 +235,6 @@ const awaitForcedEnd = Effect.gen(function*() {
   const change = watchGuarantee({ ...run, clusters: yield* Clusters, chosen: yield* FlowBinding })
   const { awaitRestart } = yield* OffsetMapping
   yield* Effect.raceAllFirst([
-    Deferred.await(run.gap),
     Deferred.await(run.rebind),
     Effect.flatMap(Effect.raceFirst(change, awaitRestart), (found) => Deferred.succeed(run.rebind, found))
   ])

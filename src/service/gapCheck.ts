@@ -1,8 +1,16 @@
-/** Checks each topic for source gaps before the lanes read it: at the start, and once it is new, resumed or reversed. */
+/**
+ * Checks each topic for source gaps before the lanes read it: at the start, and once it is new, resumed or reversed. Blocks the
+ * partitions whose gaps are not accepted.
+ */
 import { Deferred, Effect, Schedule, Semaphore } from "effect"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { isRetriable } from "../kafka/wire/retry.ts"
 import { selectPermitted } from "../flow/commands/flowCommands.ts"
+import { RestartRequested } from "../flow/errors.ts"
+import { describeFinding } from "../flow/findings/finding.ts"
+import { ACCEPT_GAP, type StoredGap } from "../flow/storedGaps.ts"
+import { partitionNameOf, type TopicPartition } from "../kafka/wire/partitionName.ts"
+import { pluralize } from "../util/plural.ts"
 import { LogStartsRecord } from "../topics/controlRecords.ts"
 import { toDoneLookup } from "../gaps/doneLookup.ts"
 import type { GapStore } from "../gaps/gapPolicy.ts"
@@ -13,6 +21,8 @@ import { Clusters, Control, Flow, Ledger, Monitor, Routing, Topics } from "./ser
 const WRITE_TIMEOUT_MS = 2_000
 const RETRY_MS = 1_000
 const STORE_RETRY_MS = 5_000
+/** A restart of the lanes clears every block from the status, so those of gaps are reported again and again. */
+const REPORT_INTERVAL_MS = 1_000
 
 const retryStoring = <A>(request: Effect.Effect<A, WireError>): Effect.Effect<A, WireError> =>
   request.pipe(
@@ -27,24 +37,68 @@ export const makeRetryingStore = ({ cached, read, write }: GapStore): GapStore =
   write: (entries) => retryStoring(write(entries))
 })
 
-/** A gap that one process has stored stops the others too. */
-export const followStoredGaps = Effect.gen(function*() {
-  const { follower } = yield* Control
-  const { topics } = yield* Topics
+/** Words the gaps that block partitions, for the lanes, the status and `--until-caught-up`. */
+export const makeGapBlocks = Effect.gen(function*() {
   const { policy } = yield* Monitor
-  while (true) {
-    const changed = follower.changed.next
-    yield* policy.enforce(topics.list)
-    yield* changed
+  const remedies = [{ text: ACCEPT_GAP }]
+  const explain = (gap: StoredGap) => ({
+    reason: `the source has lost up to ${pluralize(gap.records, "unmirrored record")} at offsets ${gap.from} to ${
+      gap.to - 1
+    } (on.source.gap is fail)`,
+    remedies
+  })
+  const describe = (gap: StoredGap): string =>
+    describeFinding({ message: `${gap.message} (on.source.gap is fail)`, remedies })
+  return {
+    explain,
+    admit: (at: TopicPartition) => {
+      const gap = policy.findBlocking(partitionNameOf(at))
+      return gap === undefined ? null : explain(gap)
+    },
+    describe: (name: string): string | null => {
+      const gap = policy.findBlocking(name)
+      return gap === undefined ? null : describe(gap)
+    },
+    describeAll: () => policy.blocking.map(describe)
   }
 })
 
-/**
- * A topic counts as checked for as long as it is mirroring, because the lanes and the lag poll then find its gaps. A pause ends
- * that. Once a gap stops the flow, no further topic counts as checked, so that no lane reads past the gap.
- */
+/** A gap that one process has stored blocks its partition in all of them, until the control topic shows it as accepted. */
+export const followStoredGaps = Effect.gen(function*() {
+  const { flow, rebind, state } = yield* Flow
+  const { follower } = yield* Control
+  const { topics } = yield* Topics
+  const { policy } = yield* Monitor
+  const { explain } = yield* makeGapBlocks
+  let shown = new Map<string, StoredGap>()
+  while (true) {
+    const changed = Effect.raceFirst(follower.changed.next, policy.blocked.next)
+    yield* policy.enforce(topics.list)
+    const before = shown
+    const blocking = policy.blocking.filter(({ partition, topic }) => partition < (topics.find(topic)?.partitions ?? 0))
+    shown = new Map(blocking.map((gap) => [partitionNameOf(gap), gap]))
+    for (const gap of blocking) {
+      const { reason, remedies } = explain(gap)
+      const at = state.partition(gap.topic, gap.partition, topics.targetOf(gap.topic))
+      state.block(at, reason, { blocker: "gap", remedies })
+    }
+    for (const [name, { topic }] of before) {
+      const at = state.partitions.get(name)
+      if (shown.has(name) || at === undefined) continue
+      state.unblock(at, "gap")
+      // A consumer has stopped at the gap, and only a new one fetches the partition again.
+      if (flow.groupProtocol.value === "consumer" && follower.commands.may("records", topic)) {
+        const what = `restarting the flow to continue after the gap in ${name}`
+        yield* Deferred.succeed(rebind, new RestartRequested({ what }))
+      }
+    }
+    yield* blocking.length === 0 ? changed : Effect.timeoutOption(changed, REPORT_INTERVAL_MS)
+  }
+})
+
+/** A topic counts as checked for as long as it is mirroring, because the lanes and the lag poll then find its gaps. A pause ends that. */
 export const makeGapCheck = Effect.gen(function*() {
-  const { flow, gap: stop } = yield* Flow
+  const { flow } = yield* Flow
   const { controlLog, follower } = yield* Control
   const { topics } = yield* Topics
   const { ledger } = yield* Ledger
@@ -60,7 +114,6 @@ export const makeGapCheck = Effect.gen(function*() {
     function*(due: ReadonlyArray<MirroredTopic>) {
       if (due.length === 0) return
       const { firstRecords, records } = yield* checkLogStarts(context, due)
-      if (Deferred.isDoneUnsafe(stop)) return
       yield* Effect.ignore(Effect.timeout(controlLog.write([...records, ...firstRecords]), WRITE_TIMEOUT_MS))
     },
     Effect.catch((error) =>
@@ -71,13 +124,12 @@ export const makeGapCheck = Effect.gen(function*() {
   )
 
   const check = Effect.gen(function*() {
-    if (Deferred.isDoneUnsafe(stop)) return
     const unchecked = listMirroring().difference(checked)
     // A topic that is paused when it appears needs its log start offsets stored too.
     const isDue = ({ source, sourceId }: MirroredTopic): boolean =>
       unchecked.has(source) || LogStartsRecord.get(controlLog.cached(), [source, sourceId]) === undefined
     yield* reportGaps(topics.list.filter(isDue))
-    if (!Deferred.isDoneUnsafe(stop)) checked = checked.union(unchecked).intersection(listMirroring())
+    checked = checked.union(unchecked).intersection(listMirroring())
   }).pipe(
     Effect.tapError(({ message }) =>
       Effect.logWarning(`could not check the source for deleted records; retrying: ${message}`)

@@ -23,8 +23,8 @@ const IDLE_POLL_MS = 200
 
 /** Ends when the flow is ending and every lane has finished its transactions. */
 export const superviseLanes = Effect.gen(function*() {
-  const { gap, metrics, rebind, state, stopping } = yield* Flow
-  const isFlowEnding = (): boolean => stopping() || Deferred.isDoneUnsafe(gap) || Deferred.isDoneUnsafe(rebind)
+  const { metrics, rebind, state, stopping } = yield* Flow
+  const isFlowEnding = (): boolean => stopping() || Deferred.isDoneUnsafe(rebind)
   const supervisor: Supervisor = {
     isFlowEnding,
     listTopics: yield* makeTopicLister,

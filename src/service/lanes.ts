@@ -36,6 +36,7 @@ import { MAX_IN_FLIGHT_PER_PARTITION } from "../txn/producer/sequences.ts"
 import { LogOnChange } from "../util/logOnChange.ts"
 import { sameList } from "../util/sameList.ts"
 import { openEqualLane } from "./equalLane.ts"
+import { makeGapBlocks } from "./gapCheck.ts"
 import { planLaneMembers, withSessionFallback } from "./laneMembers.ts"
 import { type LaneMember, type LaneSourceError, makeLaneSource } from "./laneSource.ts"
 import { makeTargetResolver, type TargetResolverOptions } from "./laneTargets.ts"
@@ -259,6 +260,7 @@ const runPipeline = Effect.fnUntraced(function*(lane: LaneParts, source: LaneInp
   const { repairs } = yield* Ledger
   const schemas = yield* Schemas
   const truncations = yield* Truncations
+  const gaps = yield* makeGapBlocks
   const { awaitFirstResult, readers } = lane.shareGroups
   const offsetMapBatches = (yield* OffsetMapping).newMapRecordBuilder((at) => truncations?.findLastBatch(at))
   const events = makeLaneReporter(state, metrics, (topic) => topics.targetOf(topic), log)
@@ -282,7 +284,7 @@ const runPipeline = Effect.fnUntraced(function*(lane: LaneParts, source: LaneInp
     targetConfigs: (topic) => readTopicConfigs(targetAdmin, topic),
     skips: yield* makeSkips,
     // With equal offsets there is no watch, because the lane compares the logs itself.
-    admit: truncations === null ? () => null : truncations.admit,
+    admit: (delivery) => truncations?.admit(delivery) ?? gaps.admit(delivery),
     interceptCopy: schemas?.translateIds,
     onRecordRefused: flow.onRecordRefused,
     errorsTolerance: flow.errorsTolerance,

@@ -49,7 +49,7 @@ import { openGuarantee } from "./guarantee.ts"
 import { openFlowOffsets } from "./offsetTasks.ts"
 import { assertNoNewReplay } from "./subscriptions.ts"
 import { openTruncationWatch } from "./truncations.ts"
-import { makeGapCheck, makeRetryingStore } from "./gapCheck.ts"
+import { makeGapBlocks, makeGapCheck, makeRetryingStore } from "./gapCheck.ts"
 import {
   Clusters,
   Control,
@@ -90,7 +90,6 @@ const makeFlow = Effect.fnUntraced(function*(config: ResolvedConfig, handle: Flo
         ? log(level, message)
         : handle.state.problems.announce(event.kind, level, event.subject, message),
     members: new Set(),
-    gap: yield* Deferred.make<string>(),
     rebind: yield* Deferred.make<GuaranteeChanged | RestartRequested>()
   })
 })
@@ -248,6 +247,7 @@ const prepareTopics = Effect.gen(function*() {
   yield* forgetOutdatedProgress(topics, recordsAtStart)
 
   const blocked = yield* makeBlockedPartitions(topics)
+  blocked.watchGaps((yield* makeGapBlocks).describe)
   const refillGate = new RefillGate({ flow, controlLog, topics, recordsAtStart })
   const ensureOutput = blocked.watching((topic, ...source) =>
     Effect.map(outputs.ensure(topic, ...source), (problem) => problem ?? refillGate.whyClosed(topic))

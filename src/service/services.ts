@@ -35,8 +35,6 @@ export class Flow extends Context.Service<
     readonly log: Log
     /** The group members of this process, one per running lane. */
     readonly members: Set<Source<LaneSourceError>>
-    /** Completed with the reason when a source gap must stop the flow. */
-    readonly gap: Deferred.Deferred<string>
     /** Completed when the flow must restart: with another binding, for a replay, or to open its offset map. */
     readonly rebind: Deferred.Deferred<GuaranteeChanged | RestartRequested>
   }

@@ -219,7 +219,7 @@ describe.concurrent.each(listReleasesSince("0.4.0"))("after an upgrade from %s,"
       yield* onceover("verify FILE")
     }))
 
-  it.live("a stored source gap still stops the flow", () =>
+  it.live("a stored source gap still blocks its partition", () =>
     Effect.gen(function*() {
       const { onceover, west } = yield* restore(release, "gap")
       yield* onceover("run FILE --until-caught-up", 1)

@@ -249,7 +249,7 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
   "overlooks-a-passed-gap": {
     invariant: 15,
     file: "failover/gapFindings.ts",
-    find: /!stopsFlow\(gap\)/,
+    find: /!isBlocking\(gap\)/,
     replace: `false`,
     script: "absences-on-a-standby"
   },

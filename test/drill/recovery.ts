@@ -2,7 +2,7 @@
 import { Deferred, Effect } from "effect"
 import { deleteTopic, endTransactions, followReports, produce, stopConsumers } from "./applications.ts"
 import { runCommand } from "./operator.ts"
-import { judgeUnreportedLosses, mayStopFlow } from "./oracle/losses.ts"
+import { judgeUnreportedLosses } from "./oracle/losses.ts"
 import type { Oracle } from "./oracle/oracle.ts"
 import { closeReversal } from "./oracle/reversal.ts"
 import { isReportedOnStandby } from "./oracle/standbyTopics.ts"
@@ -134,11 +134,9 @@ const follow = Effect.fnUntraced(function*(world: World, message: string) {
 const listMirrored = (world: World): ReadonlyArray<Oracle> =>
   world.oracles.filter((oracle) => oracle.is("mirroring") && !isReportedOnStandby(world, oracle))
 
-/** Topics that lack records, although nothing is wrong with them and their flow has no reason to stop. */
+/** Topics that lack records, although nothing is wrong with them. */
 const listSoundLaggards = (world: World): ReadonlyArray<Oracle> =>
-  listMirrored(world).filter((oracle) =>
-    !oracle.hasTrouble && oracle.missing.length > 0 && !mayStopFlow(world, oracle.route.flow)
-  )
+  listMirrored(world).filter((oracle) => !oracle.hasTrouble && oracle.missing.length > 0)
 
 export const recover = Effect.fnUntraced(function*(world: World) {
   world.note("-- the faults stop")

@@ -122,11 +122,12 @@ export const TOPIC_FINDINGS = {
     headline: ({ source, topics }) => `"${source}" has lost unmirrored records of ${topics}`,
     remedy: "To accept the loss, start the flow once with on.source.gap: continue",
     about:
-      "The source deleted records before they were mirrored, or lost them in a truncation of its log, and `on.source.gap: fail` stops the flow. To accept the loss, start the flow once with `on.source.gap: continue`."
+      "The source deleted records before they were mirrored, or lost them in a truncation of its log, and `on.source.gap: fail` blocks their partition. To accept the loss, start the flow once with `on.source.gap: continue`."
   },
   "source-gap-passed": {
     ...STATE,
-    severity: "note",
+    severity: "risk",
+    isChosen: true,
     accept: { flag: false, file: "missing-records" },
     about:
       "The flow has continued after a source gap, so the target may lack those records. The finding names the topic's latest gap, and stays until the topic has failed over."

@@ -16,12 +16,12 @@ import type { GuardContext } from "../../guards/facts.ts"
 import { watchSourceGaps } from "../../guards/sourceGap.ts"
 import { buildChain } from "../../mirror/transforms/build.ts"
 import type { GapStore } from "../../gaps/gapPolicy.ts"
-import { makePreviewMonitor } from "../../gaps/sourceMonitor.ts"
+import { type GapMonitor, makePreviewMonitor } from "../../gaps/sourceMonitor.ts"
 import { makeDoneLookup } from "../../gaps/doneLookup.ts"
 import type { Log } from "../../util/log.ts"
 import type { DryRunOption, SendContext } from "./context.ts"
 
-/** A check that changes nothing on the clusters. `warn` receives the gaps that would not stop the flow. */
+/** A check that changes nothing on the clusters. `warn` receives the gaps that would not block a partition. */
 export const makeGapPreview = (flow: ResolvedFlow, stored: ControlRecords, warn: (message: string) => void) => {
   const records = new Map(stored)
   const write: GapStore["write"] = (entries) =>
@@ -33,12 +33,13 @@ export const makeGapPreview = (flow: ResolvedFlow, stored: ControlRecords, warn:
     })
   const store: GapStore = { cached: () => records, read: Effect.succeed(records), write }
   const log: Log = (level, message) => level === "warn" ? warn(message) : undefined
-  const findSourceGap: GuardContext["findSourceGap"] = Effect.fnUntraced(function*(context, topics) {
-    const monitor = yield* makePreviewMonitor(flow, context.clusters.source, store, log)
-    return yield* watchSourceGaps(monitor)(context, topics)
-  })
+  let monitor: GapMonitor | null = null
+  const findSourceGap: GuardContext["findSourceGap"] = (context, topics) => {
+    monitor = makePreviewMonitor(flow, context.clusters.source, store, log)
+    return watchSourceGaps(monitor)(context, topics)
+  }
   // Once `findSourceGap` has run, `records` has the gaps that it has found, beside the stored ones.
-  return { findSourceGap, records }
+  return { findSourceGap, records, listBlocking: () => monitor?.policy.blocking ?? [] }
 }
 
 /**

@@ -14,6 +14,7 @@ import type { PartitionRange, RangeReadOptions } from "../../kafka/group/fetch/r
 import { between, subtract } from "../../util/offsetRanges.ts"
 import { isOutOfRange, type WireError } from "../../kafka/wire/errors.ts"
 import { partitionNameOf } from "../../kafka/wire/partitionName.ts"
+import { describeGaps } from "../../failover/gapFindings.ts"
 import type { ControlLog } from "../../flow/control/controlLog.ts"
 import type { ControlRecords } from "../../flow/control/recordKind.ts"
 import { findDeadLetterStart } from "../../progress/deadLetteredOffsets.ts"
@@ -365,7 +366,9 @@ const verifyFlow = Effect.fnUntraced(function*(run: Run): Effect.fn.Return<Verif
   if (Deferred.isDoneUnsafe(superseded)) return yield* Effect.interrupt
   const { checks: keyChecks, partitions } = yield* addPurgedKeys(run, records, topics, compared)
 
-  const warnings = [...omissions.warnings]
+  // The comparison cannot show a gap, because it covers only the records that the source still has.
+  const gaps = describeGaps({ flow, records }, topics).filter((gap) => gap.records !== 0)
+  const warnings = [...omissions.warnings, ...gaps.map(describeFinding)]
   // A dry run, and most of the comparisons of `promote --wait`, write nothing.
   if (options.incremental?.stores ?? true) {
     // An empty control topic stays empty. If the write fails, the next comparison only reads the keys again.

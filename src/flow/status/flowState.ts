@@ -97,8 +97,8 @@ const BLOCKED_PARTITIONS: ProblemOwner = {
   describeEnd: (subjects, count) => `${subjects} ${count === 1 ? "is" : "are"} no longer blocked`
 }
 
-/** What can block a partition: a lane's queue, the comparison of equal offsets, and the fetch. The first is shown. */
-const BLOCKERS = ["lane", "equal", "fetch"] as const
+/** What can block a partition: a source gap, a lane's queue, the comparison of equal offsets, and the fetch. The first is shown. */
+const BLOCKERS = ["gap", "lane", "equal", "fetch"] as const
 type Blocker = (typeof BLOCKERS)[number]
 
 interface BlockDetails extends Pick<FlowProblem, "cause" | "remedies"> {

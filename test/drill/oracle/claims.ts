@@ -6,7 +6,6 @@ import { KILLED } from "../process.ts"
 import type { Route } from "../setup.ts"
 import { type Log, toValues } from "../view.ts"
 import type { World } from "../world.ts"
-import { mayStopFlow } from "./losses.ts"
 import type { Oracle } from "./oracle.ts"
 import { isTangled, listPurgedUnread, predictOutlook } from "./promotion.ts"
 import { changesState } from "./topicState.ts"
@@ -35,8 +34,7 @@ const hasMovedGroups = (command: Invocation): boolean => command.code === 0 && !
 const hasMember = ({ name, world }: Claim, side: string): boolean =>
   world.members.entries().some(([group, member]) => group.name === name && member.side === side)
 
-const isStopped = (oracle: Oracle, { world }: Claim): boolean =>
-  oracle.hasTrouble || !oracle.is("mirroring") || mayStopFlow(world, oracle.route.flow)
+const isStopped = (oracle: Oracle): boolean => oracle.hasTrouble || !oracle.is("mirroring")
 
 /** The group has an offset on the old primary that was within its log at the last `reverse`. */
 const mayPrecedeFailover = ({ endsAtReversal, targets }: Oracle, group: string): boolean =>
@@ -98,7 +96,7 @@ const EVIDENCE: Partial<Record<FindingCode, (oracle: Oracle, claim: Claim) => bo
   // The flow may have created the topic again while the command ran.
   "target-topic-missing": ({ lackedTarget, targets }) => lackedTarget || targets.length === 0,
   "partitions-differ": ({ sources, targets }) => sources.length !== targets.length,
-  "group-not-movable": (oracle, claim) => hasMember(claim, oracle.route.target) || isStopped(oracle, claim),
+  "group-not-movable": (oracle, claim) => hasMember(claim, oracle.route.target) || isStopped(oracle),
   "group-on-both-sides": ({ readers, route }, { name, world }) =>
     world.oracles.some((other) => other.readers.get(name)!.hasMoved) &&
     readers.get(name)!.committedSinceMove.has(route.source),

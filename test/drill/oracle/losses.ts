@@ -51,7 +51,3 @@ export const judgeUnreportedLosses = (oracle: Oracle): void => {
   const lost = [...oracle.unreportedLosses].filter((record) => record.copies === 0 && !oracle.isLeftOut(record))
   if (lost.length > 0) oracle.fail(5, "did not report a loss", listValues(lost))
 }
-
-/** Under `on.source.gap: fail`, a gap in one topic stops all topics of its flow. */
-export const mayStopFlow = ({ oracles, settings }: World, flow: string): boolean =>
-  settings["on.source.gap"] !== "continue" && oracles.some(({ gaps, route }) => route.flow === flow && gaps.size > 0)

@@ -46,7 +46,7 @@ export const judgeDelays = Effect.fnUntraced(function*(world: World, ms: number)
   const sinceMs = new Map<string, number>()
   let longestMs = 0
   for (let poll = 0, nowMs = startMs; nowMs < startMs + ms; poll++) {
-    const sound = world.oracles.filter((oracle) => isSound(world, oracle))
+    const sound = world.oracles.filter((oracle) => isSound(oracle))
     for (const oracle of poll % POLLS_PER_WRITE === 0 ? sound : []) {
       for (const log of oracle.sources) yield* produce(world, oracle, log, { count: 1 })
     }

@@ -25,7 +25,7 @@ const hasOnlyCutOffs = (world: World): boolean =>
 /** Without the ledger, no other process may remove one that has lost the target, as the manual says. */
 const listCoveredTopics = (world: World, statement: Statement): ReadonlyArray<Oracle> =>
   statement.oracles.filter((oracle) =>
-    isSound(world, oracle) &&
+    isSound(oracle) &&
     (statement.flow.guarantee.binding === "ledger" ||
       listStalls(world).every(({ side }) => side !== oracle.route.target))
   )
@@ -84,7 +84,7 @@ export const judgeDuties = Effect.fnUntraced(function*(world: World) {
     yield* Effect.sleep(POLL_MS)
     yield* world.observe
     const statements = (yield* readStatements(world)).filter((one) =>
-      one.oracles.length > 0 && one.oracles.every((oracle) => oracles.includes(oracle) && isSound(world, oracle))
+      one.oracles.length > 0 && one.oracles.every((oracle) => oracles.includes(oracle) && isSound(oracle))
     )
     divergences = [
       ...yield* compareTopics(world, oracles),

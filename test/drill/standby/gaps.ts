@@ -1,7 +1,8 @@
-/** Invariant 13 for source gaps: a flow that a gap has stopped stays stopped, and `promote --force` names every gap that was met. */
+/** Invariant 13 for source gaps: a partition that a gap has blocked stays blocked, and `promote --force` names every gap that was met. */
 import type { Invocation } from "../invocation.ts"
 import type { Oracle, Written } from "../oracle/oracle.ts"
 import { listValues } from "../oracle/violation.ts"
+import type { Log } from "../view.ts"
 import type { World } from "../world.ts"
 import { isMirrored } from "./status.ts"
 
@@ -9,10 +10,9 @@ import { isMirrored } from "./status.ts"
 export const isContinuous = (oracle: Oracle): boolean =>
   isMirrored(oracle) && oracle.route.turns === 0 && !oracle.had("source-deleted", "target-deleted", "replay")
 
-const hasStoppedAtGap = ({ processes }: World, { route }: Oracle): boolean =>
-  processes.some(({ args, code, lines }) =>
-    args[0] === "run" && code === 1 &&
-    lines.some((line) => line.includes("(on.source.gap is fail)") && line.includes(`${route.topic}-`))
+const isReportedBlocked = ({ processes }: World, { partition, topic }: Log): boolean =>
+  processes.some(({ lines }) =>
+    lines.some((line) => line.includes(`${topic}-${partition} is blocked`) && line.includes("(on.source.gap is fail)"))
   )
 
 /** The records that the source has deleted, and that the flow owes although it has mirrored a later one. */
@@ -26,17 +26,20 @@ export const listPassedLosses = (oracle: Oracle): ReadonlyArray<Written> =>
     )
   })
 
-/** Records that are written after every process has exited are beyond any transaction that was still open. */
-export const judgeStoppedFlows = (world: World): void => {
+/** Another process may learn of a block later, so with several, only the records count that are written after all have exited. */
+export const judgeBlockedPartitions = (world: World): void => {
   if (world.settings["on.source.gap"] === "continue" || world.setup.layout === "two-way") return
-  const { writtenAtStop } = world.standby
+  const { writtenAtBlock } = world.standby
+  const isKnownToAll = world.setup.processes === 1 || world.liveServices.length === 0
   for (const oracle of world.oracles.filter(isContinuous)) {
-    if (!writtenAtStop.has(oracle) && world.liveServices.length === 0 && hasStoppedAtGap(world, oracle)) {
-      writtenAtStop.set(oracle, oracle.written.size)
+    for (const log of oracle.sources) {
+      if (!writtenAtBlock.has(log) && isKnownToAll && isReportedBlocked(world, log)) {
+        writtenAtBlock.set(log, oracle.written.size)
+      }
+      const later = [...oracle.written.values()].slice(writtenAtBlock.get(log) ?? Infinity)
+      const copied = later.filter((record) => record.log === log && record.copies > 0)
+      if (copied.length > 0) oracle.fail(13, "the flow passed a gap that was not accepted", listValues(copied))
     }
-    const later = [...oracle.written.values()].slice(writtenAtStop.get(oracle) ?? Infinity)
-    const copied = later.filter(({ copies }) => copies > 0)
-    if (copied.length > 0) oracle.fail(13, "a restart passed a gap that was not accepted", listValues(copied))
   }
 }
 
@@ -44,7 +47,8 @@ export const judgeStoppedFlows = (world: World): void => {
 export const expectGaps = (world: World, command: Invocation): () => void => {
   const known = world.oracles.filter(isContinuous)
     .filter((oracle) =>
-      (oracle.isExactlyOnce && listPassedLosses(oracle).length > 0) || world.standby.writtenAtStop.has(oracle)
+      (oracle.isExactlyOnce && listPassedLosses(oracle).length > 0) ||
+      oracle.sources.some((log) => world.standby.writtenAtBlock.has(log))
     )
   return () => {
     for (const { fail, route } of known) {

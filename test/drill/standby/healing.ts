@@ -1,7 +1,6 @@
 /** Invariant 11: once the faults have stopped, the standby converges without a command or a restart. */
 import { Effect } from "effect"
 import { consume, produce } from "../applications.ts"
-import { mayStopFlow } from "../oracle/losses.ts"
 import type { Oracle, Written } from "../oracle/oracle.ts"
 import { isTangled } from "../oracle/promotion.ts"
 import { listValues, type Violation } from "../oracle/violation.ts"
@@ -29,8 +28,7 @@ export const FAULT_CODES = new Set([
 export type Divergence = Omit<Violation, "invariant">
 
 /** The topic needs no operator. */
-export const isSound = (world: World, oracle: Oracle): boolean =>
-  isMirrored(oracle) && !oracle.hasTrouble && !mayStopFlow(world, oracle.route.flow)
+export const isSound = (oracle: Oracle): boolean => isMirrored(oracle) && !oracle.hasTrouble
 
 const compareRecords = (oracle: Oracle): ReadonlyArray<Divergence> =>
   oracle.missing.length === 0 ? [] : [{ rule: "records do not converge", detail: oracle.describeMissing() }]
@@ -105,7 +103,7 @@ const compareAcls = (world: World, oracle: Oracle): ReadonlyArray<Divergence> =>
 
 /** Without this, a service that is never ready again would satisfy invariant 12. */
 const compareVerdicts = Effect.fnUntraced(function*(world: World, needsVerdict: boolean) {
-  if (!world.oracles.every((oracle) => isSound(world, oracle) || oracle.written.size === 0)) return []
+  if (!world.oracles.every((oracle) => isSound(oracle) || oracle.written.size === 0)) return []
   return (yield* readStatements(world))
     .filter(({ flow: { failover }, oracles }) =>
       oracles.length > 0 && (failover?.findings.some(({ code }) => FAULT_CODES.has(code)) ?? needsVerdict)
@@ -117,7 +115,7 @@ const compareVerdicts = Effect.fnUntraced(function*(world: World, needsVerdict: 
 export const compareTopics = Effect.fnUntraced(function*(world: World, oracles: ReadonlyArray<Oracle>) {
   const found: Array<Divergence> = []
   const statements = yield* readStatements(world)
-  for (const oracle of oracles.filter((one) => isSound(world, one))) {
+  for (const oracle of oracles.filter((one) => isSound(one))) {
     found.push(
       ...compareRecords(oracle),
       ...listSyncedGroups(world, oracle).flatMap((group) => compareGroup(oracle, group, statements)),
@@ -143,7 +141,7 @@ const judgeExits = (world: World): void => {
 export const judgeHealing = Effect.fnUntraced(function*(world: World, needsVerdict: boolean) {
   yield* world.observe
   // A task that has died shows only when there is new work for it.
-  for (const oracle of world.oracles.filter((one) => isSound(world, one))) {
+  for (const oracle of world.oracles.filter((one) => isSound(one))) {
     const log = oracle.sources[0]!
     yield* produce(world, oracle, log, { count: 1 })
     yield* world.observe

@@ -5,7 +5,7 @@ import type { Invocation } from "../invocation.ts"
 import type { Oracle } from "../oracle/oracle.ts"
 import type { World } from "../world.ts"
 import { expectAccount, judgeAccount, judgeHealthyHistory, listAbsences, nameAbsence } from "./account.ts"
-import { expectGaps, judgeStoppedFlows } from "./gaps.ts"
+import { expectGaps, judgeBlockedPartitions } from "./gaps.ts"
 import { expectRepetition, judgeMemory, rememberFindings } from "./memory.ts"
 import { judgeReady, judgeReadyPromotion } from "./readiness.ts"
 import { listRereads, listSyncedGroups } from "./rereads.ts"
@@ -47,7 +47,7 @@ export const judgeStatements = Effect.fnUntraced(function*(world: World, stateme
   updateOnsets(world, nowMs)
   noteVerdicts(world, statements)
   rememberFindings(world, statements, nowMs)
-  judgeStoppedFlows(world)
+  judgeBlockedPartitions(world)
   judgeHealthyHistory(world, statements, nowMs)
   for (const statement of statements) {
     if (statement.flow.state === "running") world.standby.started.add(statement.process)

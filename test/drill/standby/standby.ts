@@ -3,6 +3,7 @@ import type { Side } from "../clusters.ts"
 import type { Oracle } from "../oracle/oracle.ts"
 import type { Process } from "../process.ts"
 import type { Route } from "../setup.ts"
+import type { Log } from "../view.ts"
 
 /** A change to a source topic, which the standby must follow while the topic keeps its id and its direction. */
 export interface SourceChange {
@@ -56,8 +57,8 @@ export class Standby {
   isOrdinary = true
   /** A reload has reached only some of the processes. */
   hasMixedFiles = false
-  /** For a topic whose gap has stopped the service: how many records applications had written by then. */
-  readonly writtenAtStop = new Map<Oracle, number>()
+  /** For a partition that a gap has blocked: how many records applications had written to its topic by then. */
+  readonly writtenAtBlock = new Map<Log, number>()
   /** What the processes said last, as lines of the transcript. */
   verdicts: ReadonlySet<string> = new Set()
   findings: ReadonlyArray<ShownFinding> = []

@@ -143,11 +143,13 @@ describe("records that expire before they are mirrored", () => {
     consumer: "offsets 40 to 69 \\(at most 30 records\\) are gone from the source"
   }
   for (const mode of ["share", "consumer"] as const) {
-    it(`${mode}: fail ends the program with topic, partition and offsets; continue counts them and goes on`, async () => {
+    it(`${mode}: fail blocks only their partition, and names the offsets; continue counts them and goes on`, async () => {
       const topic = await topicWith(40)
-      const settings = flow(topic, mode, { "tasks.max": 1 })
+      const other = await topicWith(5)
+      const settings = flow(topic, mode, { "tasks.max": 1, topics: [topic, other] })
       await mirrorUntilCaughtUp(source, target, settings)
       await load(source, makeRecords({ topic, count: 60, prefix: "more" }))
+      await load(source, makeRecords({ topic: other, count: 5, prefix: "more" }))
       await deleteRecords(source, topic, 0, 70)
       const end = await endOfRun(
         mirrorConfig(source, target, { ...settings, "on.source.gap": "fail" }),
@@ -156,6 +158,7 @@ describe("records that expire before they are mirrored", () => {
       assert.strictEqual(end.code, 1, end.output)
       assert.match(end.said.join("\n"), new RegExp(`${topic}-0: .*${said[mode]}`))
       assert.strictEqual(await arrived(topic), 40)
+      assert.strictEqual(await arrived(other), 10)
       await running({ ...settings, "on.source.gap": "continue" }, async (mirror) => {
         await until(async () => await arrived(topic) === 70, {
           timeoutMs: 60_000,

@@ -48,12 +48,6 @@ const REFUSALS: ReadonlyArray<Refusal> = [
     says: /flow flow has mirrored orders into east.orders already/
   },
   {
-    why: "the source has deleted records that were not mirrored",
-    flow: { "on.source.gap": "fail" },
-    happens: ({ east }) => Effect.sync(() => east.deleteRecords("orders", 0, 4)),
-    says: /on.source.gap is fail/
-  },
-  {
     why: "its ledger was deleted",
     happens: deleteLedger,
     says: /does not exist, but this flow has run with one before.*Set on.ledger.lost: adopt/

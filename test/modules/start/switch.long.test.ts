@@ -322,7 +322,7 @@ describe("consumer mode: the ledger decides where a partition starts", () => {
       }))
   )
 
-  itVirtual("a gap that stops the flow is counted in the metric", () =>
+  itVirtual("a gap that blocks a partition is counted in the metric", () =>
     Effect.scoped(Effect.gen(function*() {
       const registry = new Map()
       const world = yield* makeFlowWorld({ "group.protocol": "consumer", ...EXACT })

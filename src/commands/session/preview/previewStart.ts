@@ -24,6 +24,7 @@ import { requireKnown } from "../../../flow/findings/observed.ts"
 import { type JudgedFinding, judgeForRun, toDistinctKey } from "../../../flow/findings/verdict.ts"
 import { findUnmetRequirements } from "../../../flow/requirements.ts"
 import { readTopicMapping } from "../../../topics/readMapping.ts"
+import { reportGaps } from "../../../failover/gapFindings.ts"
 import type { FlowReader } from "../../../failover/reader.ts"
 import { previewInternalTopics } from "../../../guards/internalTopics.ts"
 import { findUnorderable } from "../../../guards/partitionOrder.ts"
@@ -151,7 +152,11 @@ export const previewStart = Effect.fnUntraced(function*(
   add([...claims.undecided, ...yield* findUndecidedLoops({ clusters, controlLog, flow }, plan)].map(describeUndecided))
   const onTarget = yield* findTopics(target, topics.map((t) => t.target))
   add(yield* checkTopics({ flow, clusters, topics, onSource, onTarget }))
-  const { findSourceGap } = makeGapPreview(flow, controlLog.cached(), (message) => report("source-gap-passed", message))
+  const { findSourceGap, listBlocking } = makeGapPreview(
+    flow,
+    controlLog.cached(),
+    (message) => report("source-gap-passed", message)
+  )
   const connected = { config, flow, clusters, chain, naming, controlLog }
   const guarded = { ...connected, binding, findSourceGap, isTakenOver }
   const selection = { topics, matching: plan.matching, onSource: plan.onSource, onTarget, claims }
@@ -159,6 +164,7 @@ export const previewStart = Effect.fnUntraced(function*(
   const atStart = starts && flow.opensTopics === undefined ? yield* checkGuards(guarded, selection, ["start"]) : []
   findings.push(...atStart)
   // `run` would mirror the other topics, but `check` passes only if it would mirror all.
+  add(reportGaps("source-gap", listBlocking()))
   const leftOut = groupByOwnership(claims.leftOut).map((same) => describeLeftOut(config.path, flow, same))
   // The guard that refuses a new flow has reported some of these findings already.
   const reported = new Set(atStart.map(toDistinctKey))

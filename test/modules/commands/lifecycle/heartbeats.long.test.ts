@@ -201,7 +201,7 @@ describe("an application's topic that is named like a heartbeat topic", () => {
       yield* run("verify", 1)
     }))
 
-  itVirtual("stops the flow if it expires unmirrored", () =>
+  itVirtual("is blocked if it expires unmirrored", () =>
     Effect.gen(function*() {
       const { catchUp, east } = yield* makeRecoveryWorld(["devices.heartbeats"], FAILS_AT_GAP)
       yield* catchUp

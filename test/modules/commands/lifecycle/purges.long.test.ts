@@ -56,7 +56,7 @@ describe.each(["share", "consumer"])("deleted records that were not mirrored, in
       ["only another group has consumed them", TOPIC, "audit", 6],
       ["the topic is no repartition topic", "tally-input", "tally", 6]
     ] as const
-  )("stop the flow if %s", ([_, topic, group, committed]) =>
+  )("block the partition if %s", ([_, topic, group, committed]) =>
     Effect.gen(function*() {
       const world = yield* withGap(topic, group, committed)
       assert.isFalse((yield* world.check({})).ok)

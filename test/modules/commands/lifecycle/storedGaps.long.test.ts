@@ -5,9 +5,12 @@ import { alterGroupOffsets } from "../../../../src/kafka/admin/groups.ts"
 import { makeControlLog } from "../../../../src/flow/control/controlLog.ts"
 import { GapBaselineRecord, listStoredGaps, toGapRecord } from "../../../../src/flow/storedGaps.ts"
 import { listCodes, makeRecoveryWorld } from "./recoveryWorld.ts"
+import { valuesOf } from "../../service/flowWorld.ts"
 import { inVirtualTime } from "../../../kit/virtualTime.ts"
 
 const REFUSAL = /orders-0: .*offsets 3 to \d.*To accept the loss, start the flow once with on.source.gap: continue/
+const isBlocked = (line: string): boolean =>
+  /^orders-0 is blocked: .*on.source.gap is fail.*To accept the loss/.test(line)
 const FAIL = { name: "standby", "group.id": "standby", "on.source.gap": "fail" }
 
 type World = Effect.Success<ReturnType<typeof makeRecoveryWorld>>
@@ -59,20 +62,52 @@ describe.each([
   const settings = { ...FAIL, "group.protocol": protocol, "delivery.guarantee": guarantee, "failover.strict": false }
 
   it.each([5, 6])(
-    "that opens up to offset %i stops every run until it is accepted",
+    "that opens up to offset %i blocks its partition in every run until it is accepted",
     (logStart) =>
       inVirtualTime(Effect.gen(function*() {
         const world = yield* makeRecoveryWorld([], settings)
         yield* Effect.scoped(Effect.gen(function*() {
-          const { ended } = yield* world.start
+          yield* world.start
           yield* Effect.sleep("6 seconds")
           yield* loseWhileRunning(world, logStart)
-          assert.match((yield* Effect.flip(ended)).message, REFUSAL)
+          yield* world.until(() => world.log.some(isBlocked))
         }))
         yield* assertRefusedUntilAccepted(world)
         assert.strictEqual(world.west.read("orders"), logStart === 5 ? "abcf" : "abc")
       }))
   )
+
+  it("blocks only its partition, until another process accepts it", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const world = yield* makeRecoveryWorld(["logs"], settings)
+      const { catchUp, configure, east, run, until, west } = world
+      east.grow("orders", 2)
+      yield* catchUp
+      loseRecords(world, 5)
+      east.write("logs", "d")
+      east.append("orders", 1, [{ value: "x" }])
+      const { status } = yield* world.start
+      const readCopy = () => valuesOf(west, "orders").join("")
+      yield* until(() => west.read("logs") === "abcd" && readCopy().includes("x") && world.log.some(isBlocked))
+      east.write("orders", "g")
+      yield* Effect.sleep("40 seconds")
+      assert.strictEqual(readCopy(), "abcx")
+      const listBlocked = Effect.map(status, ({ flows }) =>
+        flows[0]!.partitions.filter(({ state }) => state === "blocked"))
+      assert.containSubset(yield* listBlocked, [{ topic: "orders", partition: 0 }])
+      assert.lengthOf(yield* listBlocked, 1)
+      yield* configure({ "on.source.gap": "continue" })
+      yield* world.start
+      yield* until(() =>
+        readCopy() === "abcfgx"
+      )
+      assert.isEmpty(yield* listBlocked)
+      assert.match((yield* run("verify")).flows[0].warnings.join(), /orders-0: .*offsets 3 to 4/)
+      assert.deepInclude((yield* run("promote")).find("source-gap-passed", "orders"), {
+        severity: "risk",
+        outcome: "reported"
+      })
+    })))
 
   it("is logged once, and reported by a later leader and after the source has died", () =>
     inVirtualTime(Effect.gen(function*() {
@@ -109,12 +144,13 @@ it.each([
     }))
 )
 
-it("stops a process that does not own the partition", () =>
+it("is also shown by a process that does not own the partition", () =>
   inVirtualTime(Effect.gen(function*() {
     const world = yield* makeRecoveryWorld([], { ...FAIL, "group.protocol": "consumer" })
     const services = [yield* world.start, yield* world.start]
     yield* loseWhileRunning(world, 5)
-    for (const { ended } of services) assert.match((yield* Effect.flip(ended)).message, REFUSAL)
+    yield* Effect.sleep("10 seconds")
+    for (const { status } of services) assert.match((yield* status).flows[0]!.reason ?? "", /orders-0.*on.source.gap/)
     assert.lengthOf(world.log.filter((line) => /^orders-0: offsets 3 to 4.*mirrored$/.test(line)), 1)
   })))
 

@@ -110,20 +110,22 @@ describe.each(["share", "consumer"])("in %s mode", (protocol) => {
       assert.strictEqual(readCopy(world), "abcdefU")
     })))
 
-  it("on.source.gap: fail stops the flow only for records that were lost before they were mirrored", () =>
+  it("on.source.gap: fail blocks a partition only for records that were lost before they were mirrored", () =>
     test(
       Effect.fnUntraced(function*(world) {
         yield* Effect.scoped(Effect.gen(function*() {
-          const { ended } = yield* world.start
+          yield* world.start
           yield* world.until(() => readCopy(world) === "abcdef")
           yield* world.run("pause")
           world.east.write("orders", "gh")
           yield* Effect.sleep("6 seconds")
           electUncleanly(world, 3, "UVWXYZ")
-          assert.include((yield* Effect.flip(ended)).message, "Up to 2 records may have been lost")
+          yield* world.until(() => world.log.some((line) => line.includes("Up to 2 records may have been lost")))
+          yield* world.run("resume")
+          yield* Effect.sleep("30 seconds")
+          assert.strictEqual(readCopy(world), "abcdef")
         }))
         yield* world.configure({ "on.source.gap": "continue" })
-        yield* world.run("resume")
         yield* world.catchUp
         assert.strictEqual(readCopy(world), "abcdefUVWXYZ")
       }),

@@ -22,7 +22,7 @@ describe.each(["share", "consumer"])("on.source.gap: fail (%s)", (protocol) => {
   const settings = { "group.protocol": protocol, "on.source.gap": "fail" }
 
   it.each(Object.keys(CHANGES))(
-    "refuses every start after a loss in %s, until that is accepted",
+    "fails every run after a loss in %s, until that is accepted",
     (change) =>
       inVirtualTime(Effect.gen(function*() {
         const { catchUp, configure, east, log, run } = yield* makeRecoveryWorld([], settings)
@@ -62,7 +62,7 @@ describe.each(["share", "consumer"])("on.source.gap: fail (%s)", (protocol) => {
     )
 
     it.each([2, 3])(
-      "refuses to start after %i of its 3 records have expired",
+      "blocks it after %i of its 3 records have expired",
       (expired) =>
         inVirtualTime(Effect.gen(function*() {
           const { catchUp, configure, east, west } = yield* makeWorld
@@ -79,12 +79,12 @@ describe.each(["share", "consumer"])("on.source.gap: fail (%s)", (protocol) => {
     )
 
     it.each([0, 20_000])(
-      "stops when it is resumed after a loss, and the source responds after %i ms",
+      "blocks it when it is resumed after a loss, and the source responds after %i ms",
       (delayMs) =>
         inVirtualTime(Effect.gen(function*() {
-          const { east, run, start, until, west } = yield* makeWorld
+          const { east, log, run, start, until, west } = yield* makeWorld
           yield* run("pause --topic logs")
-          const { ended } = yield* start
+          yield* start
           yield* until(() => west.read("orders") === "abc")
           east.write("logs", "xyz")
           east.expireBefore("logs", "z")
@@ -92,7 +92,8 @@ describe.each(["share", "consumer"])("on.source.gap: fail (%s)", (protocol) => {
           yield* run("resume")
           yield* Effect.sleep(delayMs)
           east.thawBroker(1)
-          assert.match((yield* Effect.flip(ended)).message, LOSS)
+          yield* until(() => log.some((line) => line.startsWith("logs-0 is blocked")))
+          assert.match(log.join("\n"), LOSS)
           assert.strictEqual(west.read("logs"), "")
         }))
     )
