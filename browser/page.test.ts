@@ -76,7 +76,7 @@ layer(Chromium.layer)("the page", (it) => {
         const { complaints, page } = yield* opened({ scheme, size }, status(MIGRATING))
         yield* promised(() => page.screenshot({ path: join(pictures, `migration-${name}.png`), fullPage: true }))
         const text = yield* promised(() => page.locator("section.flow").innerText())
-        assert.include(text, "Moved to west: 16 of 150 topics, 9 of 30 groups")
+        assert.include(text, "Clients moved to west: 16 of 150 topics, 9 of 30 groups")
         assert.include(text, "NOT ready: 4 problems")
         assert.include(text, "3,915 records in 27 partitions, the oldest 3 s old")
         assert.strictEqual(
@@ -167,7 +167,7 @@ layer(Chromium.layer)("the page", (it) => {
       const closed = page.locator(".cause:not([open]) > summary")
       while ((yield* promised(() => closed.count())) > 0) yield* promised(() => closed.first().click())
       const audit = yield* text("section[aria-label='Flow audit to west']")
-      assert.include(audit, "1 partition is blocked in this process")
+      assert.include(audit, "1 partition is blocked")
       assert.include(audit, "MESSAGE_TOO_LARGE")
       assert.include(audit, "Effective guarantee: at-least-once (configured: exactly-once)")
       assert.include(audit, "may not write the transactional id")
@@ -195,7 +195,7 @@ layer(Chromium.layer)("the page", (it) => {
       yield* promised(() => summary.getByText("more symptoms").click())
       stand.status = { ...outage, uptimeSeconds: outage.uptimeSeconds + 60 }
       yield* waited("a minute to pass", async () => (await summary.innerText()).includes("(5 min ago)"))
-      assert.include(yield* promised(() => summary.innerText()), "150 partitions are blocked in this process")
+      assert.include(yield* promised(() => summary.innerText()), "150 partitions are blocked")
       assert.deepStrictEqual([...yield* violations(page), ...complaints], [])
     })))
 

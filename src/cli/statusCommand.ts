@@ -143,14 +143,14 @@ const listStopped = ({ pausedTopics = [], topics = [] }: FlowStatus): ReadonlyMa
 
 const formatPartitionState = (
   stopped: ReadonlyMap<string, string>,
-  { lastKnownLag, reason, reasonDetail, state, topic }: Partition,
+  { blockedIn, isUnknown, lastKnownLag, reason, reasonDetail, state, topic }: Partition,
   detail: Detail
 ): string =>
   // In an outage, every partition has the reason that the summary gives.
   reason !== null && (detail === "full" || lastKnownLag === undefined)
-    ? `${state}: ${reasonDetail?.message ?? reason}`
+    ? `${state}: ${reasonDetail?.message ?? reason}${blockedIn === undefined ? "" : ` (in instance ${blockedIn})`}`
     : state === "running"
-    ? stopped.get(topic) ?? (lastKnownLag === undefined ? state : "unknown")
+    ? stopped.get(topic) ?? (lastKnownLag === undefined && isUnknown !== true ? state : "unknown")
     : state
 
 const BLOCKED_RANK = 2 ** 48
@@ -253,7 +253,10 @@ const judgeGroups = ({ failover, groups = [] }: FlowStatus): ReadonlyArray<Judge
   }))
 }
 
-const formatRereads = ({ behindRecords, isBehindUnknown, isOutOfDate, partitions }: JudgedGroup): string => {
+const formatRereads = (
+  { behindBelow, behindRecords, isBehindUnknown, isOutOfDate, partitions }: JudgedGroup
+): string => {
+  if (behindBelow !== undefined) return `under ${number(behindBelow)}`
   if (isBehindUnknown === true || Object.keys(partitions).length === 0) return "unknown"
   return isOutOfDate ? `was ${number(behindRecords)}` : number(behindRecords)
 }
@@ -269,9 +272,11 @@ const formatGroups = (groups: ReadonlyArray<JudgedGroup>, detail: Detail): Reado
         head: ["group", "ready to fail over", "records read again", "partitions"],
         toRow: (group) => [
           group.group,
-          group.ready ? "yes" : group.isOutOfDate ? "out of date" : "no",
+          group.ready ? "yes" : group.isUnknown ? "unknown" : group.isOutOfDate ? "out of date" : "no",
           formatRereads(group),
-          Object.entries(group.partitions).map(([state, count]) => `${number(count)} ${state}`).join(", ")
+          group.behindBelow !== undefined
+            ? "all synced"
+            : Object.entries(group.partitions).map(([state, count]) => `${number(count)} ${state}`).join(", ")
         ],
         right: [2],
         urgency: ({ behindRecords, ready }) => ready ? 0 : 1 + behindRecords,
@@ -292,7 +297,8 @@ const listOwnReasons = ({ failover }: FlowStatus, { reasonDetails, reasons, stat
 /** In a brief report, the tasks that report the same share a line. */
 const formatControl = (flow: FlowStatus, detail: Detail): ReadonlyArray<string> => {
   const reports = (flow.control ?? []).flatMap((one) => {
-    const { state, task } = one
+    const { task } = one
+    const state = one.isUnknown ? "unknown" : one.state
     const reasons = shortenLines(listOwnReasons(flow, one), detail, 2)
     return (reasons.length === 0 ? [state] : reasons.map((reason) => `${state}: ${reason}`)).map((text) => ({
       task,
@@ -301,7 +307,7 @@ const formatControl = (flow: FlowStatus, detail: Detail): ReadonlyArray<string> 
   })
   const lines = Map.groupBy(
     reports,
-    ({ task, text }) => detail === "brief" || text === "problem" ? text : `${task} ${text}`
+    ({ task, text }) => detail === "brief" || text === "problem" || text === "unknown" ? text : `${task} ${text}`
   )
   return [...lines.values()].map((same) => `control    ${same.map(({ task }) => task).join(", ")}: ${same[0]?.text}`)
 }
@@ -317,8 +323,20 @@ const formatFailover = (flow: FlowStatus, detail: Detail): ReadonlyArray<string>
   ]
 }
 
-const OWN_FIGURES =
-  "scope      Positions and lag cover the whole flow. The other figures and states are this process's own."
+/** Nothing for a lone process. */
+const formatProcesses = ({ processes }: FlowStatus, detail: Detail): ReadonlyArray<string> => {
+  if (processes === undefined) {
+    return ["scope      Positions and lag cover the whole flow. The other figures and states are this process's own."]
+  }
+  if (processes === null) return ["processes  unknown"]
+  const lines = processes.map(({ host, instance, isSelf, url }) =>
+    `${instance ?? "a process"} on ${host}${isSelf ? " (this process)" : ""}${url === null ? "" : `: ${url}`}`
+  )
+  return lines.length < 2 ? [] : [
+    ...shortenLines(lines, detail).map((line) => `process    ${line}`),
+    "scope      Latency and the totals are this process's own. The rest describes the whole flow."
+  ]
+}
 
 type SummarizedFlow = FlowStatus & { readonly summary: SummaryStatus }
 
@@ -351,7 +369,7 @@ const renderFlow = (flow: SummarizedFlow, detail: Detail, wallMs: number, isFirs
     ...formatExceptions(flow),
     ...formatMasks(flow, detail),
     ...formatControl(flow, detail),
-    OWN_FIGURES,
+    ...formatProcesses(flow, detail),
     ...formatGroups(judgeGroups(flow), detail),
     "",
     formatPartitions(flow, detail)

@@ -66,6 +66,10 @@ const readPurged = Effect.fnUntraced(function*({ source, target }: BothClusters,
 const isRequiredOnTarget = ({ name, target }: GroupConfigDifference): boolean =>
   name === "share.isolation.level" && target === "read_committed"
 
+/** The topic that gets the records which a share group rejects. Empty for none. */
+const isDeadLetterTopic = ({ name, source }: GroupConfigDifference): boolean =>
+  name === "errors.deadletterqueue.topic.name" && source !== ""
+
 /** Compares the configs that the source's groups override. A classic group has none. */
 const readConfigs = Effect.fnUntraced(function*({ source, target }: BothClusters, all: ReadonlyArray<Group>) {
   const groups = all.filter(({ isClassic }) => !isClassic)
@@ -91,7 +95,9 @@ const readConfigs = Effect.fnUntraced(function*({ source, target }: BothClusters
       source: value,
       target: values.get(name) ?? null
     }))
-      .filter((one) => one.target !== null && one.source !== one.target && !isRequiredOnTarget(one))
+      .filter((one) =>
+        (one.target !== null || isDeadLetterTopic(one)) && one.source !== one.target && !isRequiredOnTarget(one)
+      )
     if (differences.length > 0) configs.set(id, differences)
   }
   return { configs, uncompared }
@@ -154,7 +160,12 @@ const reportConfigs = (
   group: string,
   configs: ReadonlyArray<GroupConfigDifference>
 ): Finding => {
-  const what = listFirst(configs.map(({ name, source, target }) => `${name} is ${target}, not ${source}`), 3, "; ")
+  const deadLetters = configs.find(isDeadLetterTopic)
+  const what = listFirst(
+    configs.map(({ name, source, target }) => `${name} is ${target || "empty"}, not ${source}`),
+    3,
+    "; "
+  )
   const message = `group ${group} has other configs on "${flow.target}" than on "${flow.source}": ${what}`
   const command = makeAdminCommand("kafka-configs.sh", address, {
     alter: true,
@@ -163,8 +174,17 @@ const reportConfigs = (
     // The tool splits at the commas outside brackets.
     "add-config": configs.map(({ name, source }) => `${name}=${source.includes(",") ? `[${source}]` : source}`).join()
   })
-  return makeFinding("group-config-differs", aboutGroup(group), message, {
-    remedies: [{ text: "To copy them", command }]
+  if (deadLetters === undefined) {
+    return makeFinding("group-config-differs", aboutGroup(group), message, {
+      remedies: [{ text: "To copy them", command }]
+    })
+  }
+  const prepare = deadLetters.target === null
+    ? `Upgrade "${flow.target}" to a version that has dead-letter topics for share groups`
+    : `Make sure that "${flow.target}" has the topic ${deadLetters.source}, with its configs on "${flow.source}"`
+  const harm = `After a failover, the records that it rejects would not reach the topic ${deadLetters.source}`
+  return makeFinding("group-dead-letters-differ", aboutGroup(group), `${message}. ${harm}`, {
+    remedies: inOrder({ text: prepare }, { text: "To copy the group's configs", command })
   })
 }
 

@@ -15,6 +15,8 @@ export interface FlowSample {
   /** Totals since the process started. */
   readonly records: number
   readonly bytes: number
+  /** The rate of the whole flow, if other processes run it too. */
+  readonly recordsPerSecond?: number
   /** The lag of all partitions in records, or null if none is known. */
   readonly lag: number | null
 }
@@ -55,11 +57,12 @@ export class History {
     if (before === null || atMs <= before.atMs) return
     const seconds = (atMs - before.atMs) / MILLIS
     const flows = new Map<string, readonly [number, number, number | null]>()
-    for (const { bytes, flow, lag, records } of readings) {
+    for (const { bytes, flow, lag, records, recordsPerSecond } of readings) {
       const then = before.readings.get(flow)
       if (then === undefined) continue
       const rate = (now: number, past: number): number => rounded(Math.max(0, now - past) / seconds)
-      flows.set(flow, [rate(records, then.records), rate(bytes, then.bytes), lag])
+      const ofRecords = recordsPerSecond === undefined ? rate(records, then.records) : rounded(recordsPerSecond)
+      flows.set(flow, [ofRecords, rate(bytes, then.bytes), lag])
     }
     this.#points.push({ atMs, flows })
     if (this.#points.length > MAX_POINTS) this.#points.shift()

@@ -29,6 +29,7 @@ const SCRIPTS = [
   "searchTable.js",
   "groups.js",
   "partitions.js",
+  "processes.js",
   "plot.js",
   "scale.js",
   "format.js",

@@ -25,10 +25,10 @@ export class PartitionStatus extends Schema.Class<PartitionStatus>("PartitionSta
   lastKnownLag: Schema.optionalKey(Schema.Number),
   /** The age of the oldest record that is not mirrored yet: 0 when caught up, null while unknown. Absent in older versions. */
   lagSeconds: Schema.optionalKey(Schema.NullOr(Schema.Number)),
-  /** Records per second over the last 5 to 10 seconds. */
+  /** Records per second over the last 5 to 10 seconds. While the flow has several processes, it counts source offsets. */
   rate: Schema.Number,
   /**
-   * For the last mirrored batch: the seconds from its oldest record's timestamp to the target's acknowledgement. null before the first
+   * For this process's last batch: the seconds from its oldest record's timestamp to the target's acknowledgement. null before the first
    * batch. An idle partition keeps its last value.
    */
   latencySeconds: Schema.NullOr(Schema.Number),
@@ -36,8 +36,22 @@ export class PartitionStatus extends Schema.Class<PartitionStatus>("PartitionSta
   /** Why the partition is blocked, such as the offset and the target's error. */
   reason: Schema.NullOr(Schema.String),
   /** The reason with its remedy set apart, if that is a command. */
-  reasonDetail: Schema.optionalKey(AdviceStatus)
+  reasonDetail: Schema.optionalKey(AdviceStatus),
+  /** The instance id of the process in which it is blocked, if that is another one. */
+  blockedIn: Schema.optionalKey(Schema.String),
+  /** It is not known to be blocked, but may be: this process does not run the flow, cannot use the target, or knows too little. */
+  isUnknown: Schema.optionalKey(Schema.Boolean)
 }) {}
+
+export const ProcessStatus = Schema.Struct({
+  /** Its instance id. Null if an earlier release has not announced that. */
+  instance: Schema.NullOr(Schema.String),
+  /** The name or address of its machine. */
+  host: Schema.String,
+  /** Its status page. Null if it serves none, or runs an earlier release. */
+  url: Schema.NullOr(Schema.String),
+  isSelf: Schema.Boolean
+})
 
 export const GuaranteeStatus = Schema.Struct({
   wanted: Schema.String,
@@ -74,6 +88,8 @@ export const ControlStatus = Schema.Struct({
   task: Schema.String,
   /** "elsewhere" means that another process of the flow runs the task. */
   state: Schema.Literals(["ok", "problem", "elsewhere"]),
+  /** The problem is that no process is known to run the task. */
+  isUnknown: Schema.optionalKey(Schema.Boolean),
   /** Problems first, then informational messages. */
   reasons: Schema.Array(Schema.String),
   /** The same messages with their remedies set apart, for the tasks that have remedies. */
@@ -102,7 +118,11 @@ export const GroupStatus = Schema.Struct({
   behindRecords: Schema.Number,
   /** True if it may consume more than that, because not all of them could be counted. Absent in older versions. */
   isBehindUnknown: Schema.optionalKey(Schema.Boolean),
-  /** The number of partitions by state, as in onceover_group_partitions. Empty if the source hides the group's offsets. */
+  /** Set if only the leader has the count, because that is below this number. */
+  behindBelow: Schema.optionalKey(Schema.Number),
+  /** `ready` is false because this process has no current report of the group. */
+  isUnknown: Schema.optionalKey(Schema.Boolean),
+  /** The number of partitions by state, as in onceover_group_partitions. Empty if this process does not know them. */
   partitions: Schema.Record(Schema.String, Schema.Number),
   /** When its offsets were last synced, in ISO 8601. It would also read again what it has consumed since. */
   syncedAt: Schema.optionalKey(Schema.NullOr(Schema.String))
@@ -129,9 +149,14 @@ export class FlowStatus extends Schema.Class<FlowStatus>("FlowStatus")({
   reason: Schema.NullOr(Schema.String),
   /** The reason with its remedy set apart, if that is a command. */
   reasonDetail: Schema.optionalKey(AdviceStatus),
+  /** The flow is blocked only in other processes, so this one is ready. */
+  isBlockedElsewhere: Schema.optionalKey(Schema.Boolean),
   /** When the flow entered this state, in ISO 8601. */
   since: Schema.String,
   lanes: Schema.Int,
+  /** The flow's processes, this one first. Null while they are unknown. Absent in older versions. */
+  processes: Schema.optionalKey(Schema.NullOr(Schema.Array(ProcessStatus))),
+  /** This process's own. */
   totals: TotalsStatus,
   /** The control tasks. Absent if none is enabled, and in older versions. */
   control: Schema.optionalKey(Schema.Array(ControlStatus)),
@@ -147,7 +172,7 @@ export class FlowStatus extends Schema.Class<FlowStatus>("FlowStatus")({
   topics: Schema.optionalKey(
     Schema.Array(Schema.Struct({ topic: Schema.String, state: Schema.Literals(TOPIC_STATES) }))
   ),
-  /** Empty unless this process is the flow's leader. */
+  /** The synced groups. In older versions, only the flow's leader lists them. */
   groups: Schema.optionalKey(Schema.Array(GroupStatus)),
   /** The seconds of records that an outage of the source would lose now. Null if unknown, or if every topic is promoted. */
   secondsAtRisk: Schema.optionalKey(Schema.NullOr(Schema.Number)),
@@ -175,10 +200,10 @@ export interface Readiness {
   readonly reasons: ReadonlyArray<string>
 }
 
-/** The service is ready if every flow is running. */
+/** The service is ready if every flow is running in this process. */
 export const readiness = (status: StatusInput): Readiness => {
   const reasons = status.flows
-    .filter((flow) => flow.state !== "running")
+    .filter((flow) => flow.state !== "running" && flow.isBlockedElsewhere !== true)
     .map((flow) => `flow ${flow.name} is ${flow.state}${flow.reason === null ? "" : `: ${flow.reason}`}`)
   return { ready: reasons.length === 0, reasons }
 }

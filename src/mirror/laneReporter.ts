@@ -136,11 +136,13 @@ export const makeLaneReporter = (
     unblocked: (delivery) => state.unblock(partitionOf(delivery), "lane"),
     deadLettered: (delivery, offsets, error) => {
       state.deadLettered += size(offsets)
+      state.leftOut.addLeftOut(delivery.topic, size(offsets), true, delivery.acquiredAtMs)
       metrics.deadLetters(size(offsets))
       logLeftOut(delivery, offsets, "was", "sent to the dead-letter topic", error)
     },
     skipped: (delivery, offsets, error) => {
       state.skipped += size(offsets)
+      state.leftOut.addLeftOut(delivery.topic, size(offsets), false, delivery.acquiredAtMs)
       metrics.recordsSkipped("error", size(offsets))
       logLeftOut(delivery, offsets, "is", "skipped (errors.tolerance is all)", error)
     }

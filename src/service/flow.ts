@@ -9,7 +9,7 @@ import { TopicDeleted, type WireError } from "../kafka/wire/errors.ts"
 import { doneEnd } from "../txn/ledger/positions.ts"
 import type { SharedLedger } from "../txn/ledger/sharedLedger.ts"
 import type { CatchUp } from "./catchUp.ts"
-import { listProcesses } from "../flow/control/otherProcesses.ts"
+import { listProcesses, locateSelf } from "../flow/control/otherProcesses.ts"
 import { refreshDone } from "../gaps/doneOffsets.ts"
 import { toDoneLookup } from "../gaps/doneLookup.ts"
 import { stopIfFatal } from "../start/ledgerWatch.ts"
@@ -25,6 +25,7 @@ import { superviseLanes } from "./laneSupervisor.ts"
 import { updateSubscriptions, watchTopicStates } from "./subscriptions.ts"
 import { laneLayer, startLayer } from "./layers.ts"
 import { runLeaderTasks } from "./leaderTasks.ts"
+import { exchangeReports } from "./processReports.ts"
 import { watchForReplacedClusters } from "./replacedClusters.ts"
 import {
   Clusters,
@@ -57,13 +58,21 @@ export const runFlow = (
   handle: FlowHandle
 ): Effect.Effect<void, FlowError> =>
   retryAfterDeletion(
-    Effect.provide(runStartedFlow, startLayer(config, handle), { local: true }),
+    Effect.provide(Effect.scoped(runStartedFlow), startLayer(config, handle), { local: true }),
     // The service restarts a flow that has been running, and resets its status.
     () => handle.state.state !== "running"
   ).pipe(Effect.mapError(stopIfFatal))
 
+const startReports = Effect.gen(function*() {
+  const run = yield* Flow
+  const { controlLog, follower: { processId }, leadership, stepAside: { listOthers } } = yield* Control
+  const address = { instance: (yield* FlowBinding).instance, ...locateSelf(run.state) }
+  yield* exchangeReports({ ...run, address, controlLog, leadership, listOthers, processId })
+})
+
 const runStartedFlow = Effect.gen(function*() {
   const { catchUp, started, state, stopping } = yield* Flow
+  yield* startReports
   const lastStep = yield* makeLastStep
   if (catchUp !== null) yield* catchUp.setGoal(yield* trackProgress(null), { ...yield* Topics, lastStep, stopping })
   state.setState("running", null, yield* Clock.currentTimeMillis)

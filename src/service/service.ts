@@ -15,6 +15,7 @@ import { makeFlowMetrics } from "../metrics/flowMetrics.ts"
 import { History, recordHistory } from "../metrics/history.ts"
 import { serveHttp } from "../metrics/http.ts"
 import { exportMetrics, nameInstance } from "../metrics/otlp.ts"
+import { findOwnUrl } from "../metrics/ownUrl.ts"
 import { registerProcessMetrics } from "../metrics/processMetrics.ts"
 import type { StatusInput } from "../metrics/status.ts"
 import { VERSION } from "../version.ts"
@@ -72,6 +73,8 @@ interface StartedFlow extends Supervised {
 interface Running {
   config: ResolvedConfig
   flows: ReadonlyArray<StartedFlow>
+  /** The status page, once it is served. */
+  url: string | null
 }
 
 /** Starts a flow while the service runs. A failed first start is then retried like any other failure. */
@@ -97,7 +100,7 @@ export const startService = Effect.fnUntraced(function*(
   const startedAtMs = yield* Clock.currentTimeMillis
   const enabled = config.flows.filter((flow) => flow.enabled)
   if (enabled.length === 0) return yield* new ServiceError({ lines: [`${config.path}: no flow is enabled`] })
-  const running: Running = { config, flows: [] }
+  const running: Running = { config, flows: [], url: null }
   // The status is served before the first flows are launched. Only `running` keeps them after that, so that a reload frees them.
   let prepared: ReadonlyArray<Supervised> = []
   const all = (): ReadonlyArray<Supervised> => running.flows.length === 0 ? prepared : running.flows
@@ -144,7 +147,10 @@ const makeLauncher = Effect.fnUntraced(function*(
   const supervision: Supervision = {
     ...options,
     all,
-    run: (handle) => Effect.flatMap(before(handle.flow.name), () => run(running.config, handle)),
+    run: (handle) => {
+      handle.state.url = running.url
+      return Effect.flatMap(before(handle.flow.name), () => run(running.config, handle))
+    },
     showLastKnown: (handle, failure) => showLastKnownState(running.config, handle, failure)
   }
   // A flow that has waited for a cluster may be the last to fail its first start, while the others are still retrying.
@@ -197,6 +203,7 @@ const serveStatus = Effect.fnUntraced(
       const history = new History()
       yield* Effect.forkScoped(recordHistory(history, (wallMs) => sampleFlows(handles(), wallMs)))
       const served = yield* toServiceError(serveHttp({ ...http, status, history: () => history.document() }))
+      running.url = findOwnUrl(served)
       yield* Effect.logInfo(`status at ${served.url}/`)
     }
     return status

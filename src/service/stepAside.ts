@@ -71,6 +71,7 @@ export class StepAside {
   #own: AnnouncedReach
   /** The other members of the election group, as of its last rebalance. */
   #others: ReadonlyArray<FlowProcess> = []
+  #areOthersKnown = false
   #hasEndedLanes = false
   #probationMs = 0
   /** These times are monotonic. */
@@ -92,6 +93,9 @@ export class StepAside {
   }
 
   readonly isAside = (): boolean => this.#own.isAside
+
+  /** Null until this process has joined the election group, and listed its members. */
+  readonly listOthers = (): ReadonlyArray<FlowProcess> | null => this.#areOthersKnown ? this.#others : null
 
   /** A lane calls this when the flow's group has removed it. Rejoining would take back partitions that it cannot mirror. */
   readonly mayRejoin = (): boolean => {
@@ -242,6 +246,7 @@ export class StepAside {
     const list = Effect.ignore(Effect.retry(
       Effect.map(listProcesses(clusters.target, flow), (all) => {
         this.#others = all?.filter(({ id }) => id !== processId) ?? []
+        this.#areOthersKnown = all !== null
         this.#changed.notify()
       }),
       Schedule.spaced(LIST_RETRY_MS)

@@ -442,6 +442,13 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
     replace: "false",
     script: "stray-record-before-a-group-moves"
   },
+  "keeps-its-problems-to-itself": {
+    invariant: 29,
+    file: "service/summary/processReport.ts",
+    find: /const problems = isAside \?/,
+    replace: "const problems = true ?",
+    script: "blocked-in-another-process"
+  },
   "gives-a-login-no-time": {
     invariant: 14,
     file: "kafka/wire/client/brokerProbes.ts",

@@ -149,6 +149,17 @@ export const GROUP_FINDINGS = {
     about:
       "A group has a config on the source, such as `share.auto.offset.reset`, that has another value on the target. Group configs stay with their cluster, so the application would behave differently after a failover, and a share group may skip the first records of a new topic. Copy them with the printed command. If the target rejects a value, raise the limit in its broker configs first."
   },
+  "group-dead-letters-differ": {
+    ...APPLICATION,
+    severity: "risk",
+    accept: { flag: true, file: "group", broader: "group-config-differs", synonyms: ["group-config-differs"] },
+    headline: ({ groups, target }) =>
+      `the records that ${groups} would reject on "${target}" would miss their dead-letter topic`,
+    remedy: "Give the group its dead-letter configs on the standby, with kafka-configs.sh",
+    acceptableIf: "the application can do without those records",
+    about:
+      "A share group has a dead-letter topic on the source, and none or another on the target. Group configs stay with their cluster, so after a failover the records that the group rejects would not reach that topic. Make sure that the target has the topic, and copy the configs with the printed command. If the target's version has no dead-letter topics for share groups, upgrade it or accept the finding."
+  },
   "group-configs-not-checked": {
     ...APPLICATION,
     severity: "note",

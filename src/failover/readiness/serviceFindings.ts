@@ -146,22 +146,34 @@ const referToReaders = (
   return { remedies: [{ text }], ...process === null ? {} : { cause: { process } } }
 }
 
-/** The group's offsets show this for the lanes of every process, but only as often as they are committed. */
+/**
+ * The group's offsets show this for the lanes of every process, but only as often as they are committed. A partition in which the
+ * target has rejected a record is stalled at once.
+ */
 const findStalledPartitions = (view: ServiceView): ReadonlyArray<Finding> => {
   const { file, flow, state } = view
   const maxIdleMs = Math.max(STALLED_PARTITION_MS, 2 * flow.offsetCommitIntervalMs)
   const held = new Set(
     [OPEN_TRANSACTIONS, TRUNCATIONS].flatMap((owner) => state.problems.listOf(owner)).map(nameSubject)
   )
+  const rejected = state.listRejected()
+  const isRejected = (at: PartitionState): boolean => rejected.size > 0 && rejected.has(partitionNameOf(at))
+  const isIdle = (at: PartitionState): boolean => (at.polledAtMs ?? 0) - (at.advancedAtMs ?? Infinity) > maxIdleMs
   const stalled = state.partitions.values().filter((at) =>
-    (at.polledAtMs ?? 0) - (at.advancedAtMs ?? Infinity) > maxIdleMs && !held.has(partitionNameOf(at))
+    (isIdle(at) || isRejected(at)) && !held.has(partitionNameOf(at))
   )
   return [...Map.groupBy(stalled, ({ topic }) => topic)].map(([topic, partitions]) => {
-    const since = formatTime(partitions[0]?.advancedAtMs ?? null)
+    const since = formatTime(partitions[0]?.advancedAtMs ?? state.createdAtMs)
     const message = `the flow has mirrored none of the waiting records of ${listPartitions(partitions)} since ${since}`
     const command = makeCommand("resume", file, { flow: flow.name, topic })
     const advice = state.topicStates.get(topic) === "paused"
       ? { remedies: [{ text: "The topic is paused. To mirror them", command }] }
+      : partitions.every(isRejected)
+      ? {
+        remedies: [{
+          text: `"${flow.target}" rejects a record. The status of any process has the error and its remedy`
+        }]
+      }
       : referToReaders(view, partitions)
     return makeFinding("partition-stalled", aboutTopic(topic), message, advice)
   })
@@ -216,7 +228,7 @@ const findStalledGroups = ({ target, taskAges }: FlowState, wallMs: number): Rea
       const message = `group ${group} has not been synced since ${
         formatTime(sinceMs)
       }, so on "${target}" it would read again at least what it has consumed since`
-      const text = `The task "${GROUPS_TASK}" in the status of the flow's leader gives the cause`
+      const text = `The task "${GROUPS_TASK}" in the flow's status gives the cause`
       return makeFinding("sync-stalled", aboutGroup(group), message, {
         remedies: [{ text }],
         cause: { task: GROUPS_TASK }

@@ -68,6 +68,10 @@ export class CommandFollower {
     this.#failures = new LogOnChange(options.log)
   }
 
+  get processId(): string {
+    return this.#options.processId
+  }
+
   get commands(): FlowCommands {
     return this.#commands
   }

@@ -21,6 +21,7 @@ import type { FlowState } from "../status/flowState.ts"
 import { leaderGroupId, type MemberExchange } from "./leader.ts"
 import { differences, type SharedSettings, sharedSettings } from "./sharedSettings.ts"
 import { orIfDenied } from "../../kafka/wire/denied.ts"
+import type { ProcessAddress } from "../status/peers.ts"
 import type { ProblemOwner } from "../status/problems.ts"
 
 const AnnouncedReach = Schema.Struct({
@@ -52,6 +53,8 @@ const ProcessSettings = Schema.Struct({
   hasStates: Schema.optionalKey(Schema.Boolean),
   /** The process allows for the copies of `replay --dead-letters` when it translates an offset. */
   knowsLateCopies: Schema.optionalKey(Schema.Boolean),
+  /** Where the process is. One that sends this also reports its problems (service/processReports.ts). */
+  address: Schema.optionalKey(Schema.Struct({ host: Schema.String, url: Schema.NullOr(Schema.String) })),
   /** Decoded by itself, so that a later release's form of it does not hide the rest. */
   reach: Schema.optionalKey(Schema.Unknown)
 })
@@ -133,6 +136,8 @@ export interface ProcessReportOptions extends ProcessOptions {
   readonly state: FlowState
 }
 
+export const locateSelf = ({ url }: FlowState) => ({ host: hostname(), url })
+
 /** Logs each difference once, and shows it in /status while the other process runs. */
 export const makeSettingsExchange = (options: ProcessReportOptions): MemberExchange => {
   const { flow, processId, state } = options
@@ -140,7 +145,15 @@ export const makeSettingsExchange = (options: ProcessReportOptions): MemberExcha
   return {
     get metadata() {
       if (processId === undefined) return encode(own)
-      return encode({ ...own, id: processId, hasStates: true, knowsLateCopies: true, reach: options.readReach?.() })
+      const reach = options.readReach?.()
+      return encode({
+        ...own,
+        id: processId,
+        hasStates: true,
+        knowsLateCopies: true,
+        address: locateSelf(state),
+        reach
+      })
     },
     combine: (all) => {
       const variants = groupBySettings(all)
@@ -170,6 +183,8 @@ export interface FlowProcess {
   readonly id: string | null
   readonly hasStates: boolean
   readonly knowsLateCopies: boolean
+  readonly hasReports: boolean
+  readonly address: ProcessAddress
   /** Null for a process of an earlier release. */
   readonly reach: AnnouncedReach | null
 }
@@ -194,12 +209,15 @@ export const listProcesses = (
     }
     return group.members.map(({ clientHost, memberMetadata }): FlowProcess => {
       const [member] = decode(memberMetadata)
+      const reach = Option.getOrNull(Schema.decodeUnknownOption(AnnouncedReach)(member?.reach))
       return {
         who: member?.who ?? clientHost,
         id: member?.id ?? null,
         hasStates: member?.hasStates ?? false,
         knowsLateCopies: member?.knowsLateCopies ?? false,
-        reach: Option.getOrNull(Schema.decodeUnknownOption(AnnouncedReach)(member?.reach))
+        hasReports: member?.address !== undefined,
+        address: { instance: reach?.instance ?? null, host: clientHost, url: null, ...member?.address },
+        reach
       }
     })
   }).pipe((list) => orIfDenied(list, null))

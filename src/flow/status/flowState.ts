@@ -18,6 +18,9 @@ import {
   type ProblemOwner
 } from "./problems.ts"
 import { type FlowReach, UNKNOWN_REACH } from "./reach.ts"
+import { GroupRates } from "./groupRates.ts"
+import { LeftOutPeriods } from "./leftOut.ts"
+import { type FlowPeers, hasPeers, UNKNOWN_PEERS } from "./peers.ts"
 import { RecentRate } from "./recentRate.ts"
 import { TaskAges } from "./taskAges.ts"
 import { findDefinition, isAboutService } from "../../catalog/catalog.ts"
@@ -170,6 +173,11 @@ export class FlowState {
   /** How many brokers each cluster has. */
   readonly brokerCounts = { source: 0, target: 0 }
   reach: FlowReach = UNKNOWN_REACH
+  peers: FlowPeers = UNKNOWN_PEERS
+  /** This process's status page, if it serves one. */
+  url: string | null = null
+  readonly leftOut = new LeftOutPeriods()
+  readonly #groupRates = new GroupRates()
   /** While the flow waits for a cluster: the last lags that its control topic has. */
   storedLags: ReadonlyArray<LagReading> = []
   /** Whether the age of the transaction that holds a partition back is unknown. Each run of the flow replaces this function. */
@@ -362,6 +370,7 @@ export class FlowState {
   recordMirrored(at: PartitionState, records: number, wallMs: number): void {
     this.#lastMirroredMs = wallMs
     at.mirrored += records
+    this.leftOut.addMirrored(at.topic, records)
     at.rate ??= new RecentRate()
     at.rate.add(records, wallMs)
     this.#refused.delete(at)
@@ -369,6 +378,24 @@ export class FlowState {
 
   isNonRetriable(at: PartitionState): boolean {
     return this.#refused.has(at)
+  }
+
+  /** Whether the problem is a partition that is blocked by a non-retriable error. */
+  isRejection(problem: DatedProblem): boolean {
+    const at = problem.owner === BLOCKED_PARTITIONS ? this.partitions.get(nameSubject(problem) ?? "") : undefined
+    return at !== undefined && this.isNonRetriable(at)
+  }
+
+  /** The names of the partitions that a non-retriable error blocks, in any process. */
+  listRejected(): ReadonlySet<string | null> {
+    const own = this.blocks.filter((one) => this.isRejection(one))
+    return new Set([...own, ...this.peers.problems.filter(({ isRejected }) => isRejected)].map(nameSubject))
+  }
+
+  /** The partition's records per second, in all processes. */
+  measureRate(at: PartitionState, wallMs: number): number {
+    if (!hasPeers(this.peers)) return at.rate?.perSecond(wallMs, this.createdAtMs) ?? 0
+    return isLagStale(at, wallMs) ? 0 : this.#groupRates.measure(at)
   }
 
   unblock(at: PartitionState, blocker: Blocker = "lane"): void {

@@ -10,6 +10,8 @@ import { toAdviceStatus } from "../findings/remedy.ts"
 import { nameSubject, adviceOf, type FlowProblem, formatProblem, isNote } from "./problems.ts"
 import { partitionNameOf } from "../../kafka/wire/partitionName.ts"
 import { findDefinition } from "../../catalog/catalog.ts"
+import { sum } from "../../util/sum.ts"
+import { hasPeers } from "./peers.ts"
 import { GROUPS_TASK } from "./taskAges.ts"
 
 interface ReportedFlow {
@@ -38,7 +40,7 @@ export const toProblemStatus = (problem: FlowProblem): AdviceStatus =>
 
 const hasRemedies = ({ remedies = [] }: FlowProblem): boolean => remedies.length > 0
 
-const toReason = (problem: FlowProblem | undefined): { reason: string | null; reasonDetail?: AdviceStatus } =>
+export const toReason = (problem: FlowProblem | undefined): { reason: string | null; reasonDetail?: AdviceStatus } =>
   problem === undefined
     ? { reason: null }
     : { reason: formatProblem(problem), ...hasRemedies(problem) && { reasonDetail: toProblemStatus(problem) } }
@@ -79,7 +81,7 @@ const toGroupStatus = (state: FlowState, synced: GroupSyncState, wallMs: number)
 }
 
 /** Group sync sees neither a hidden group nor any offset in a hidden topic, so the failover check adds what it knows of those. */
-const listGroups = ({ metrics, state }: ReportedFlow, wallMs: number) => {
+export const listGroups = ({ metrics, state }: ReportedFlow, wallMs: number) => {
   const { findings = [], topics = [] } = state.failover ?? {}
   const hidden = findings.filter((one) => findDefinition(one.code)?.hidesSubject === true && !isNote(one))
   const listHidden = (kind: string) =>
@@ -129,6 +131,14 @@ const listTasks = (state: FlowState, wallMs: number): ReadonlyArray<typeof Contr
   })
 }
 
+/** The reason of a blocked flow. */
+export const describeBlockage = (stalls: ReadonlyArray<FlowProblem>, blocks: ReadonlyArray<FlowProblem>) => {
+  if (stalls.length === 1 && blocks.length === 0) return toReason(stalls[0])
+  // A partition is listed without its command, because other text may follow.
+  const reasons = [...stalls.map(formatProblem), ...blocks.map((one) => `${nameSubject(one)}: ${one.message}`)]
+  return { reason: listFirst(reasons, 3, "; ") }
+}
+
 /** Reports "running" only if records can flow. A stall or a blocked partition is reported as "blocked". */
 export const describeState = (
   state: FlowState
@@ -139,11 +149,7 @@ export const describeState = (
   if (stalls.length + blocks.length === 0 || (state.state !== "running" && state.state !== "starting")) {
     return { state: state.state, ...toReason(state.problems.listOf(FLOW_STATE)[0]) }
   }
-  const visible = state.state === "running" ? "blocked" : state.state
-  if (stalls.length === 1 && blocks.length === 0) return { state: visible, ...toReason(stalls[0]) }
-  // A partition is listed without its command, because other text may follow.
-  const reasons = [...stalls.map(formatProblem), ...blocks.map((one) => `${nameSubject(one)}: ${one.message}`)]
-  return { state: visible, reason: listFirst(reasons, 3, "; ") }
+  return { state: state.state === "running" ? "blocked" : state.state, ...describeBlockage(stalls, blocks) }
 }
 
 /** Samples the values that the web page plots. */
@@ -151,7 +157,9 @@ export const sampleFlows = (handles: ReadonlyArray<ReportedFlow>, wallMs: number
   handles.map(({ metrics, state }) => {
     const { bytesMirrored, recordsMirrored } = metrics.totals()
     const lag = combine(listPartitions(state, wallMs).map((p) => p.lag), (a, b) => a + b)
-    return { flow: state.name, records: recordsMirrored, bytes: bytesMirrored, lag }
+    const own = { flow: state.name, records: recordsMirrored, bytes: bytesMirrored, lag }
+    if (!hasPeers(state.peers)) return own
+    return { ...own, recordsPerSecond: sum([...state.partitions.values()].map((at) => state.measureRate(at, wallMs))) }
   })
 
 export const buildStatusDocument = (
@@ -196,7 +204,7 @@ export const buildStatusDocument = (
         lag: p.lag,
         ...p.lastKnownLag !== undefined && { lastKnownLag: p.lastKnownLag },
         lagSeconds: p.lagSeconds,
-        rate: p.rate?.perSecond(service.wallMs, state.createdAtMs) ?? 0,
+        rate: state.measureRate(state.partitions.get(partitionNameOf(p)) ?? p, service.wallMs),
         latencySeconds: p.latencySeconds,
         state: blocks.has(partitionNameOf(p)) ? "blocked" : "running",
         ...toReason(blocks.get(partitionNameOf(p)))

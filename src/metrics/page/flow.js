@@ -4,6 +4,7 @@ import { makeGroups } from "./groups.js"
 import { makeMigration } from "./migration.js"
 import { makePartitions } from "./partitions.js"
 import { makePlot } from "./plot.js"
+import { makeProcesses } from "./processes.js"
 import { makeSummary } from "./summary.js"
 import { brief, bytes, count, hasCurrentLatency, latency, counted, NO_LATENCY, rate, span } from "./format.js"
 import { makeAdviceItem } from "./advice.js"
@@ -26,8 +27,6 @@ const toneOf = (state) =>
 
 /** The maximum number of items in a list. */
 const MAX_LISTED = 10
-
-const OWN_FIGURES = "Positions and lag cover the whole flow. The other figures and states are this process's own."
 
 /** @typedef {{ readonly node: HTMLElement, readonly set: (value: string, more: string) => void }} Tile */
 
@@ -124,7 +123,9 @@ const makeControl = () => {
     node,
     show: (/** @type {Flow} */ { control: tasks = [], failover }) => {
       const shown = new Set(failover?.findings.map(({ message }) => message))
-      const labels = tasks.map(({ state, task }) => `${task} ${state === "elsewhere" ? "by another process" : state}`)
+      const labels = tasks.map(({ isUnknown, state, task }) =>
+        `${task} ${isUnknown ? "unknown" : state === "elsewhere" ? "by another process" : state}`
+      )
       node.hidden = tasks.length === 0
       setText(states, `Control tasks: ${labels.join(", ")}`)
       drawAdoptions(
@@ -208,6 +209,7 @@ export const makeFlow = ({ mode, name }) => {
   const notes = makeNotes("failover note")
   const migration = makeMigration(name)
   const control = makeControl()
+  const processes = makeProcesses()
   const tiles = {
     rate: makeTile("Throughput"),
     lag: makeTile("Lag"),
@@ -231,7 +233,7 @@ export const makeFlow = ({ mode, name }) => {
     warnings.node,
     notes.node,
     element("dl", { class: "tiles" }, Object.values(tiles).map((tile) => tile.node)),
-    element("p", { class: "quiet" }, [OWN_FIGURES]),
+    processes.node,
     migration.node,
     plots,
     totals.node,
@@ -253,17 +255,21 @@ export const makeFlow = ({ mode, name }) => {
       notes.show(flow.summary?.notes ?? [])
       migration.show(flow)
       control.show(flow)
+      processes.show(flow)
       const t = flow.totals
-      tiles.rate.set(`${rate(throughput(flow))}/s`, bytesPerSecond)
+      const isShared = (flow.processes?.length ?? 0) > 1
+      const own = isShared ? " by this process" : ""
+      tiles.rate.set(`${rate(throughput(flow))}/s`, isShared ? "records, in all processes" : bytesPerSecond)
       tiles.lag.set(brief(lagOf(flow)), describeLag(flow))
       const slowest = latencyOf(flow)
       const isMirroring = throughput(flow) > 0
       if (slowest === null) {
-        tiles.latency.set(NO_LATENCY, isMirroring ? "no recent record to measure" : "no records are being mirrored")
-      } else tiles.latency.set(latency(slowest), "of the last mirrored batch")
-      tiles.mirrored.set(brief(t.recordsMirrored), `records, ${bytes(t.bytesMirrored)}`)
-      tiles.transactions.set(brief(t.transactionsCommitted), `committed, ${count(t.transactionsAborted)} aborted`)
-      tiles.duplicates.set(brief(t.duplicatesPrevented), "redelivered records skipped")
+        const unmeasured = isShared ? "no recent record in this process" : "no recent record to measure"
+        tiles.latency.set(NO_LATENCY, isMirroring ? unmeasured : "no records are being mirrored")
+      } else tiles.latency.set(latency(slowest), `of the last batch mirrored${own}`)
+      tiles.mirrored.set(brief(t.recordsMirrored), `records${own}, ${bytes(t.bytesMirrored)}`)
+      tiles.transactions.set(brief(t.transactionsCommitted), `committed${own}, ${count(t.transactionsAborted)} aborted`)
+      tiles.duplicates.set(brief(t.duplicatesPrevented), `redelivered records skipped${own}`)
       totals.show(t)
       const states = new Map(flow.topics?.map((one) => [one.topic, one.state]))
       partitions.show(flow.partitions.map((p) => ({ ...p, topicState: states.get(p.topic) })))

@@ -67,5 +67,6 @@ export const moment = (ms, wallMs) =>
  * "1 flow", "2 flows".
  * @param {number} n
  * @param {string} one
+ * @param {string} [several]
  */
-export const counted = (n, one) => `${whole.format(n)} ${one}${n === 1 ? "" : "s"}`
+export const counted = (n, one, several = `${one}s`) => `${whole.format(n)} ${n === 1 ? one : several}`

@@ -12,17 +12,38 @@ import { makeSearchTable } from "./searchTable.js"
 const COLUMNS = ["Group", "Ready to fail over", "Records read again", "Partitions"]
 
 /** @param {JudgedGroup} group */
-const formatRereads = ({ behindRecords, isBehindUnknown, isOutOfDate, partitions }) => {
+const formatRereads = ({ behindBelow, behindRecords, isBehindUnknown, isOutOfDate, partitions }) => {
+  if (behindBelow !== undefined) return `under ${count(behindBelow)}`
   if (isBehindUnknown === true || Object.keys(partitions).length === 0) return "unknown"
   return isOutOfDate ? `was ${count(behindRecords)}` : count(behindRecords)
 }
 
 /** @param {JudgedGroup} group */
+const formatReadiness = ({ behindRecords, isOutOfDate, isUnknown, ready }) => {
+  if (ready) return behindRecords > 0 ? "yes, but it rereads" : "yes"
+  return isUnknown ? "unknown" : isOutOfDate ? "out of date" : "no"
+}
+
+/** @param {JudgedGroup} group */
+const formatPartitions = ({ behindBelow, partitions }) =>
+  behindBelow === undefined
+    ? Object.entries(partitions).map(([state, n]) => `${count(n)} ${state}`).join(", ")
+    : "all synced"
+
+/** @param {ReadonlyArray<JudgedGroup>} groups */
+const describeGroups = (groups) => {
+  if (groups.every(({ isUnknown }) => isUnknown)) return `Synced groups: ${count(groups.length)}, readiness unknown`
+  const rereading = groups.filter(({ behindRecords }) => behindRecords > 0).length
+  const caveat = rereading === 0 ? "" : `, ${count(rereading)} would read records again`
+  return `Synced groups: ${count(groups.filter(({ ready }) => ready).length)} of ${groups.length} ready${caveat}`
+}
+
+/** @param {JudgedGroup} group */
 const toRow = (group) => [
   [group.group],
-  [group.ready ? "yes" : group.isOutOfDate ? "out of date" : "no"],
+  [formatReadiness(group)],
   [formatRereads(group)],
-  [Object.entries(group.partitions).map(([state, n]) => `${count(n)} ${state}`).join(", ")]
+  [formatPartitions(group)]
 ]
 
 /**
@@ -49,7 +70,8 @@ export const makeGroups = (flow) => {
       const groups = judgeGroups(status)
       const rows = groups.toSorted((a, b) => Number(a.ready) - Number(b.ready) || b.behindRecords - a.behindRecords)
         .map(toRow)
-      show(rows, `Synced groups: ${count(groups.filter(({ ready }) => ready).length)} of ${groups.length} ready`)
+      const marked = groups.filter(({ behindRecords, isUnknown, ready }) => behindRecords > 0 || !(ready || isUnknown))
+      show(rows, describeGroups(groups), new Set(marked.map(({ group }) => group)))
     }
   }
 }

@@ -65,7 +65,7 @@ export const makeMigration = (name) => {
   return {
     node,
     show: (/** @type {Flow} */ flow) => {
-      const { failover = null, target } = flow
+      const { failover = null, source, target } = flow
       if (failover === null || failover.topics.length === 0) return details.remove()
       if (details.parentNode === null) node.append(details)
       const items = [...failover.topics, ...failover.groups]
@@ -76,7 +76,10 @@ export const makeMigration = (name) => {
         hasOpened = true
       }
       const counts = [describeMoved(failover.topics, "topic"), describeMoved(failover.groups, "group")]
-      setText(summary, `Moved to ${target}: ${counts.join(", ")}`)
+      setText(
+        summary,
+        moved === 0 ? `All clients still use ${source}` : `Clients moved to ${target}: ${counts.join(", ")}`
+      )
       setAttribute(progress, "value", String(moved / items.length))
       topics.show(listTopicRows(flow, failover))
       groups.show(listGroupRows(flow, failover))

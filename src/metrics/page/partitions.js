@@ -35,10 +35,10 @@ const worstFirst = (/** @type {Partition} */ a, /** @type {Partition} */ b) =>
  */
 /** @type {ReadonlyArray<Column>} */
 const COLUMNS = [
-  { title: "Partition", style: "", text: nameOf, order: byName },
+  { title: "Partition", style: "name", text: nameOf, order: byName },
   {
     title: "Target topic",
-    style: "wide",
+    style: "name wide",
     text: (p) => p.targetTopic,
     order: (a, b) => a.targetTopic < b.targetTopic ? -1 : a.targetTopic > b.targetTopic ? 1 : 0
   },
@@ -101,7 +101,7 @@ export const makePartitions = (flow) => {
   const render = () => {
     const order = COLUMNS[view.column]?.order ?? worstFirst
     const found = known
-      .filter((p) => view.filter === "" || nameOf(p).includes(view.filter) || p.targetTopic.includes(view.filter))
+      .filter((p) => [nameOf(p), p.targetTopic].some((name) => name.toLowerCase().includes(view.filter)))
       .toSorted((a, b) => (view.down ? order(b, a) : order(a, b)) || byName(a, b))
     const shown = view.all ? found : found.slice(0, FIRST_ROWS)
     setChildren(body, shown.map((p) => fill(rows, p)))
@@ -125,7 +125,7 @@ export const makePartitions = (flow) => {
     })
   )
   filter.addEventListener("input", () => {
-    view.filter = filter.value.trim()
+    view.filter = filter.value.trim().toLowerCase()
     render()
   })
   more.addEventListener("click", () => {
@@ -154,7 +154,9 @@ const fill = (rows, p) => {
     element(
       "tr",
       {},
-      COLUMNS.map(({ style }, n) => n === 0 ? element("th", { scope: "row" }) : element("td", { class: style }))
+      COLUMNS.map(({ style }, n) =>
+        n === 0 ? element("th", { scope: "row", class: style }) : element("td", { class: style })
+      )
     )
   rows.set(name, row)
   COLUMNS.forEach(({ style, text }, n) => {
@@ -172,11 +174,13 @@ const fill = (rows, p) => {
  */
 const fillState = (cell, p) => {
   setAttribute(cell, "class", p.state === "running" ? "state" : "state bad")
-  const why = p.reason === null ? "" : `: ${p.reasonDetail?.message ?? p.reason}`
+  const why = p.reason === null
+    ? ""
+    : `${p.blockedIn ? ` in instance ${p.blockedIn}` : ""}: ${p.reasonDetail?.message ?? p.reason}`
   const ofTopic = p.topicState ?? "mirroring"
   const state = p.state !== "running"
     ? p.state
-    : ofTopic === "mirroring" && p.lag === null
+    : ofTopic === "mirroring" && (p.lag === null || p.isUnknown)
     ? "unknown"
     : p.topicState ?? p.state
   if (cell.textContent === state + why) return

@@ -6,11 +6,11 @@ import { count } from "./format.js"
 
 const FIRST_ROWS = 8
 
-/** @param {Row} cells */
-const makeRow = (cells) =>
+/** @param {Row} cells @param {boolean} isMarked */
+const makeRow = (cells, isMarked) =>
   element(
     "tr",
-    {},
+    isMarked ? { class: "marked" } : {},
     cells.map((lines, n) => {
       const paragraphs = lines.map((line) => element("p", {}, [line]))
       return n === 0 ? element("th", { scope: "row" }, paragraphs) : element("td", {}, paragraphs)
@@ -35,6 +35,8 @@ export const makeSearchTable = (title, flow, columns) => {
   /** @type {ReadonlyArray<Row>} */
   let rows = []
   let summary = title
+  /** The names of the rows that stand out. @type {ReadonlySet<string>} */
+  let marked = new Set()
   let showsAll = false
   let drawn = ""
 
@@ -48,8 +50,10 @@ export const makeSearchTable = (title, flow, columns) => {
     setText(heading, wanted === "" ? summary : `${title}: ${count(found.length)} of ${count(rows.length)} match`)
     setText(more, showsAll ? `Show the first ${FIRST_ROWS}` : `Show all ${count(found.length)}`)
     // Replacing unchanged rows would reset the user's selection.
-    const current = JSON.stringify(shown)
-    if (current !== drawn) body.replaceChildren(...shown.map(makeRow))
+    const current = JSON.stringify([shown, [...marked]])
+    if (current !== drawn) {
+      body.replaceChildren(...shown.map((cells) => makeRow(cells, marked.has(cells[0]?.[0] ?? ""))))
+    }
     drawn = current
   }
 
@@ -60,9 +64,10 @@ export const makeSearchTable = (title, flow, columns) => {
   })
   return {
     node,
-    show: (/** @type {ReadonlyArray<Row>} */ nextRows, nextSummary = title) => {
+    show: (/** @type {ReadonlyArray<Row>} */ nextRows, nextSummary = title, nextMarked = marked) => {
       rows = nextRows
       summary = nextSummary
+      marked = nextMarked
       render()
     }
   }

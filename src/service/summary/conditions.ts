@@ -15,6 +15,8 @@ const makeOwner = (name: string): ProblemOwner => ({ name, shownAs: "summary", c
 
 export const PAUSE = makeOwner("pause")
 export const BACKLOG = makeOwner("backlog")
+/** Topics whose records are being left out. */
+export const LEFT_OUT = makeOwner("left out")
 export const GUARANTEE = makeOwner("guarantee")
 /** Periodic tasks without a recent success. */
 export const OVERDUE = makeOwner("overdue")
@@ -31,6 +33,14 @@ export const MAX_USUAL_LAG_SECONDS = 60
 const SILENT_MS = 10_000
 /** A quota normally only slows a flow. It is reported as blocking if nothing was mirrored for this long. */
 const STARVED_MS = 120_000
+
+export const listLeftOut = ({ problems }: SummaryFacts) => problems.filter(({ owner }) => owner.name === LEFT_OUT.name)
+
+/** Returns a test for the finding about a topic's left-out records, if more of them are being left out. */
+export const makeLeftOutTest = (facts: SummaryFacts) => {
+  const topics = new Set(listLeftOut(facts).map(({ subject }) => subject?.name))
+  return ({ code, subject }: FlowProblem): boolean => code === "records-left-out" && topics.has(subject?.name)
+}
 
 export const findWeakerGuarantee = (
   { effective, reasons, wanted }: ReportedFlow["guarantee"]
@@ -114,11 +124,12 @@ const findOverdueTasks = ({ taskAges }: FlowState, wallMs: number): ReadonlyArra
 export const reportConditions = (state: FlowState, makeCommand: SummaryFacts["makeCommand"], wallMs: number): void => {
   const { guarantee, partitions, problems, topicStates } = state
   const paused = [...topicStates].flatMap(([topic, topicState]) => topicState === "paused" ? [topic] : [])
-  // A topic that is blocked or stalled has its own headline. Its other partitions may be blocked in other processes.
+  // A topic that is blocked or stalled has its own headline.
   const stalls = state.failover?.findings.filter(({ code }) => code === "partition-stalled") ?? []
   const behind = partitions.values().filter((at) => Boolean(at.lag || at.held) && !isLagStale(at, wallMs)).toArray()
   const explained = new Set([
     ...stalls.map(({ subject }) => subject.name),
+    ...state.peers.problems.flatMap(({ owner, subject }) => owner.shownAs === "partition" ? subject?.name ?? [] : []),
     ...behind.filter((at) => state.findBlock(at) !== undefined).map(({ topic }) => topic)
   ])
   const lagging = behind.filter(({ topic }) =>

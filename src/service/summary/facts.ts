@@ -13,6 +13,10 @@ export interface SummarizedProblem extends FlowProblem {
   readonly owner: Pick<ProblemOwner, "name" | "shownAs">
   /** Null if an earlier release has not reported that. */
   readonly sinceMs: number | null
+  /** The instance id of the process that has reported it, if that is another one. */
+  readonly instance?: string
+  /** How many more problems like it that process has left unnamed. */
+  readonly omitted?: number
   /** Set if an earlier check found it, at this time in ISO 8601. */
   readonly foundAt?: string
   /** The message and its remedies, if an earlier release has laid them out. */
@@ -88,6 +92,9 @@ export const STRANDED = "records-past-cut"
 /** The findings about promoted topics that have records on the source which were never mirrored. */
 export const listStranded = ({ failover }: ReportedFlow) =>
   failover?.findings.filter(({ code }) => code === STRANDED) ?? []
+
+export const countWithOmitted = (named: number, problems: ReadonlyArray<SummarizedProblem>): number =>
+  problems.reduce((count, { omitted = 0 }) => count + omitted, named)
 
 export const countOf = (count: number, one: string, several?: string): string =>
   pluralize(count.toLocaleString("en-US"), one, several)

@@ -19,7 +19,7 @@ import {
   type ReportedFlow,
   type SummaryFacts
 } from "./facts.ts"
-import { MAX_USUAL_LAG_SECONDS } from "./conditions.ts"
+import { listLeftOut, makeLeftOutTest, MAX_USUAL_LAG_SECONDS } from "./conditions.ts"
 import { listTopics } from "../../util/plural.ts"
 import { findDefinition } from "../../catalog/catalog.ts"
 import type { FindingDefinition } from "../../catalog/definition.ts"
@@ -152,8 +152,21 @@ const EXTENTS: Readonly<Record<NonNullable<FindingDefinition["lacks"]>, string>>
   possibly: "possibly records"
 }
 
-const listFoundAbsences = ({ failover }: ReportedFlow): ReadonlyArray<Absence> => {
-  const byExtent = Map.groupBy(failover?.findings ?? [], ({ code }): string | undefined => findDefinition(code)?.lacks)
+/** The failover check counts the dead-lettered records too, with the older ones but without the latest. */
+const listLeftOutAbsences = (facts: SummaryFacts): ReadonlyArray<Absence> => {
+  const current = listLeftOut(facts)
+  if (current.length === 0) return []
+  const found = facts.flow.failover?.findings.filter(makeLeftOutTest(facts)) ?? []
+  const checked = new Map(found.map(({ records, subject }) => [subject.name, records ?? 0]))
+  const counts = current.map(({ records, subject }) => Math.max(records ?? 0, checked.get(subject?.name ?? "") ?? 0))
+  const topics = listTopics(current.flatMap(({ subject }) => subject?.name ?? []))
+  return [{ phrase: `at least ${countOf(sum(counts), "record")} of ${topics} that the flow has left out`, details: [] }]
+}
+
+const listFoundAbsences = (facts: SummaryFacts): ReadonlyArray<Absence> => {
+  const isCounted = makeLeftOutTest(facts)
+  const others = facts.flow.failover?.findings.filter((one) => !isCounted(one)) ?? []
+  const byExtent = Map.groupBy(others, ({ code }): string | undefined => findDefinition(code)?.lacks)
   return Object.entries(EXTENTS).flatMap(([extent, uncounted]) => {
     const findings = byExtent.get(extent) ?? []
     if (findings.length === 0) return []
@@ -222,7 +235,7 @@ export const describeLoss = (facts: SummaryFacts): AnswerStatus => {
       details: []
     }
   }
-  const found = [...listHiddenAbsences(facts), ...listFoundAbsences(flow)]
+  const found = [...listHiddenAbsences(facts), ...listLeftOutAbsences(facts), ...listFoundAbsences(facts)]
   if (isIdle(flow)) {
     const verdict = found.length === 0 ? "the flow has no topics in this direction" : NO_RECORDS
     return addAbsences({ severity: "unknown", verdict, details: [] }, found)

@@ -4,6 +4,7 @@ import { formatSpan, listFirst } from "../../util/text.ts"
 import { needsAttention } from "../../flow/status/problems.ts"
 import {
   countOf,
+  countWithOmitted,
   hasFinding,
   hasNoTopics,
   isIdle,
@@ -15,6 +16,7 @@ import {
   mirrorsNoTopic,
   type SummaryFacts
 } from "./facts.ts"
+import { listLeftOut } from "./conditions.ts"
 import type { Symptom } from "./symptoms.ts"
 
 const listCodes = (codes: ReadonlyArray<string>): string => listFirst([...new Set(codes)])
@@ -39,7 +41,17 @@ const judgeForced = (
     }
 }
 
-const judgePlanned = ({ flow, wallMs }: SummaryFacts): AnswerStatus => {
+/** What keeps records from the target now. The failover check reports that later, or only as a warning. */
+const findHindrance = (facts: SummaryFacts): string | null => {
+  const blocks = facts.problems.filter(({ owner }) => owner.shownAs === "partition")
+  const blocked = countWithOmitted(blocks.length, blocks)
+  if (blocked > 0) return `${countOf(blocked, "partition is", "partitions are")} blocked`
+  if (facts.flow.state === "blocked") return "the flow is blocked"
+  return listLeftOut(facts).length > 0 ? "records are being left out" : null
+}
+
+const judgePlanned = (facts: SummaryFacts): AnswerStatus => {
+  const { flow, wallMs } = facts
   const { failover = null } = flow
   if (failover === null) {
     const details = isRunning(flow) ? [] : ["The check needs a running flow."]
@@ -53,6 +65,8 @@ const judgePlanned = ({ flow, wallMs }: SummaryFacts): AnswerStatus => {
     return { severity: "problem", verdict, details: [checked] }
   }
   const isPlanned = !hasFinding(flow, "failover-unplanned")
+  const hindrance = isPlanned ? findHindrance(facts) : null
+  if (hindrance !== null) return { severity: "problem", verdict: `NOT ready: ${hindrance}`, details: [checked] }
   const verdict = isPlanned ? "ready" : "not planned"
   return {
     severity: open.some(needsAttention) ? "warning" : isPlanned ? "ok" : "unknown",

@@ -5,7 +5,8 @@ import type { FlowHandle } from "../flowHandle.ts"
 import { makeCommand } from "../../flow/findings/commandText.ts"
 import type { FlowState, LagReading } from "../../flow/status/flowState.ts"
 import { buildStatusDocument } from "../../flow/status/statusDocument.ts"
-import type { ReportedFlow, SummarizedProblem, SummaryFacts } from "./facts.ts"
+import { isCutOff, type ReportedFlow, type SummarizedProblem, type SummaryFacts } from "./facts.ts"
+import { describeWholeFlow, findLeftOut, selectPeerProblems } from "./wholeFlow.ts"
 import { summarizeFlow } from "./summary.ts"
 import { OVERDUE, reportConditions } from "./conditions.ts"
 
@@ -72,14 +73,26 @@ const gatherFacts = (
   }
 }
 
+/** Takes this process's own facts. */
+const addOtherProcesses = (own: SummaryFacts, { leftOut, peers }: FlowState): SummaryFacts => {
+  const { flow, makeCommand, wallMs } = own
+  const problems = selectPeerProblems(own.problems, peers)
+  const periods = [...leftOut.list(wallMs), ...peers.leftOut]
+  return {
+    ...own,
+    flow: describeWholeFlow(flow, { peers, problems, isCutOff: isCutOff(own, "target") }),
+    problems: [...own.problems, ...problems, ...findLeftOut(periods, flow.target, makeCommand)]
+  }
+}
+
 /** Builds /status. */
 export const reportStatus = (handles: ReadonlyArray<ReportedHandle>, service: ReportedService): StatusInput => ({
   ...buildStatusDocument([], service),
   flows: handles.flatMap((handle) => {
     checkConditions(handle, service.config, service.wallMs)
-    return buildStatusDocument([handle], service).flows.map((flow) => ({
-      ...flow,
-      summary: summarizeFlow(gatherFacts(handle, flow, service, handles))
-    }))
+    return buildStatusDocument([handle], service).flows.map((flow) => {
+      const facts = addOtherProcesses(gatherFacts(handle, flow, service, handles), handle.state)
+      return { ...facts.flow, summary: summarizeFlow(facts) }
+    })
   })
 })

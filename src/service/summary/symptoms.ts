@@ -16,8 +16,8 @@ import { FLOW_ENDS, type FlowEnd, REPLACED_CLUSTER } from "../../flow/status/bro
 import { isNote, nameSubject, needsAttention } from "../../flow/status/problems.ts"
 import { toProblemStatus } from "../../flow/status/statusDocument.ts"
 import { START } from "../../topics/flowTopics.ts"
-import { BACKLOG, GUARANTEE, OVERDUE, PAUSE, SIDELINED } from "./conditions.ts"
-import { countOf, type ReportedFlow, type SummarizedProblem, type SummaryFacts } from "./facts.ts"
+import { BACKLOG, GUARANTEE, LEFT_OUT, makeLeftOutTest, OVERDUE, PAUSE, SIDELINED } from "./conditions.ts"
+import { countOf, countWithOmitted, type ReportedFlow, type SummarizedProblem, type SummaryFacts } from "./facts.ts"
 
 export interface Symptom {
   readonly problem: SummarizedProblem
@@ -107,6 +107,8 @@ const presentCondition = ({ guarantee }: ReportedFlow, problem: SummarizedProble
         ...warn(addNames((n) => `${countOf(n, "topic is", "topics are")} paused`)),
         traits: [toStalledTrait(problem)]
       }
+    case LEFT_OUT.name:
+      return { ...warn(addNames(() => "records are being left out")), severity: "problem" }
     case BACKLOG.name:
       return { ...warn(addNames(() => "the flow is more than a minute behind")), follows: FLOW_ENDS }
     case GUARANTEE.name:
@@ -119,7 +121,7 @@ const presentCondition = ({ guarantee }: ReportedFlow, problem: SummarizedProble
 }
 
 const present = (flow: ReportedFlow, problem: SummarizedProblem): Presentation => {
-  const { cause, owner: { name, shownAs } } = problem
+  const { cause, instance, owner: { name, shownAs } } = problem
   const blockage = { severity: "problem", follows: FLOW_ENDS } as const
   switch (shownAs) {
     case "state":
@@ -128,16 +130,20 @@ const present = (flow: ReportedFlow, problem: SummarizedProblem): Presentation =
       return {
         ...blockage,
         kind: `stall ${name}`,
-        makeHeadline: addNames(() => "the flow is blocked in this process"),
+        makeHeadline: addNames(() =>
+          `the flow is blocked in ${instance === undefined ? "this process" : `instance ${instance}`}`
+        ),
         traits: [`task ${name}`, ...problem.partition === undefined ? [] : [toStalledTrait(problem)]]
       }
     case "partition":
       return {
         ...blockage,
         kind: `partition ${cause?.cluster} ${cause?.errorCode}`,
-        makeHeadline: addNames((count) =>
-          `${countOf(count, "partition is", "partitions are")} blocked in this process`
-        ),
+        makeHeadline: (named, problems) =>
+          addNames((count) => `${countOf(count, "partition is", "partitions are")} blocked`)(
+            countWithOmitted(named, problems),
+            problems
+          ),
         traits: [toStalledTrait(problem)]
       }
     case "failover":
@@ -169,7 +175,8 @@ const listCauseTraits = (problem: SummarizedProblem): ReadonlyArray<string> => {
 const toSymptom = (flow: ReportedFlow, problem: SummarizedProblem): Symptom => {
   const { follows = [], traits = [], ...presentation } = present(flow, problem)
   const advice = problem.advice ?? toProblemStatus(problem)
-  const prefix = problem.owner.shownAs === "partition" ? `${nameSubject(problem)}: ` : ""
+  const where = problem.instance === undefined ? "" : ` in instance ${problem.instance}`
+  const prefix = problem.owner.shownAs === "partition" ? `${nameSubject(problem)}${where}: ` : ""
   return {
     ...presentation,
     problem,
@@ -191,15 +198,17 @@ const listStoppages = (facts: SummaryFacts): ReadonlyArray<SummarizedProblem> =>
   const select = (wanted: string) => problems.filter(({ owner }) => owner.shownAs === wanted)
   const parts = [...select("stall"), ...select("partition")]
   if (flow.state === "running" || (flow.state === "blocked" && parts.length > 0)) return parts
-  const hasObstacle = [...select("stall"), ...select("state")].some(({ owner }) => owner.name !== START.name)
-  if (!hasObstacle && isInTransition(facts)) return []
+  const elsewhere = parts.filter(({ instance }) => instance !== undefined)
+  const stalls = select("stall").filter(({ instance }) => instance === undefined)
+  const hasObstacle = [...stalls, ...select("state")].some(({ owner }) => owner.name !== START.name)
+  if (!hasObstacle && isInTransition(facts)) return elsewhere
   // A starting flow shows what it is waiting for.
-  const [reason = { message: "" }] = [...flow.state === "starting" ? select("stall") : [], ...select("state")]
-  return [{ ...reason, owner: { name: "state", shownAs: "state" }, sinceMs: Date.parse(flow.since) }]
+  const [reason = { message: "" }] = [...flow.state === "starting" ? stalls : [], ...select("state")]
+  return [{ ...reason, owner: { name: "state", shownAs: "state" }, sinceMs: Date.parse(flow.since) }, ...elsewhere]
 }
 
 /** A replaced cluster is an outage, and no symptom (causes.ts). */
-const LISTED_ELSEWHERE = new Set([SIDELINED.name, PAUSE.name, REPLACED_CLUSTER.name])
+const LISTED_ELSEWHERE = new Set([SIDELINED.name, LEFT_OUT.name, PAUSE.name, REPLACED_CLUSTER.name])
 
 /** Each problem that is more than a note. It comes before those that it may explain. */
 const listOpenProblems = (facts: SummaryFacts): ReadonlyArray<SummarizedProblem> => {
@@ -212,6 +221,7 @@ const listOpenProblems = (facts: SummaryFacts): ReadonlyArray<SummarizedProblem>
   return [
     ...select("summary", SIDELINED.name),
     ...listStoppages(facts),
+    ...select("summary", LEFT_OUT.name),
     ...select("summary", PAUSE.name),
     ...select("failover"),
     ...select("summary").filter(({ owner }) => !LISTED_ELSEWHERE.has(owner.name)),
@@ -224,6 +234,8 @@ export const listSymptoms = (facts: SummaryFacts): ReadonlyArray<Symptom> =>
 
 /** The open problems that need no attention, the largest first. A guard's finding is in its task and in the failover check. */
 export const listWarnings = (facts: SummaryFacts): ReadonlyArray<AdviceStatus> => {
-  const warnings = listOpenProblems(facts).filter((problem) => !needsAttention(problem)).toSorted(compareSize)
+  const isCurrent = makeLeftOutTest(facts)
+  const warnings = listOpenProblems(facts).filter((problem) => !needsAttention(problem) && !isCurrent(problem))
+    .toSorted(compareSize)
   return [...new Map(warnings.map((one) => [one.message, toProblemStatus({ ...one, remedies: [] })])).values()]
 }

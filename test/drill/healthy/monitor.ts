@@ -6,6 +6,7 @@ import { describeOverall } from "../../../src/metrics/page/overall.js"
 import type { StatusInput } from "../../../src/metrics/status.ts"
 import type { Log } from "../../kit/embedded/model/partitionLog.ts"
 import type { Process } from "../process.ts"
+import { type Screen, ScreenJudge } from "../standby/screens.ts"
 import { type Alert, readAlerts, type Sample } from "./alerts.ts"
 import { describeRecord, judgeNewCopies, lacksCopy, listUnmirrored, readCommitted } from "./records.ts"
 import type { HealthySite } from "./site.ts"
@@ -78,7 +79,7 @@ const findCallForAttention = (status: StatusInput): string | undefined => {
 }
 
 /** A process can find its partitions blocked before it finds that the whole cluster is down. */
-const OUTAGE = /^the (source|target) "\w+" is unreachable$|^\d+ partitions? (is|are) blocked in this process/
+const OUTAGE = /^the (source|target) "\w+" is unreachable$|^\d+ partitions? (is|are) blocked/
 const OTHER_SETTINGS = /^the task "processes" has a problem$/
 
 /** A cluster whose only broker is down does need attention, and so do processes whose transforms differ. Each excuses only its own headlines. */
@@ -132,6 +133,16 @@ const listAlertSymptoms = Effect.fnUntraced(function*(site: HealthySite, process
   )
 })
 
+const screenJudges = new WeakMap<HealthySite, ScreenJudge>()
+
+const judgeScreens = (site: HealthySite, screens: ReadonlyArray<Screen>): void => {
+  const judge = screenJudges.get(site) ?? new ScreenJudge()
+  screenJudges.set(site, judge)
+  for (const { detail, rule } of judge.judge(screens, site.nowMs > site.offlineUntilMs, site.nowMs)) {
+    site.object(rule, detail)
+  }
+}
+
 /** Judges the present state, and returns what has yet to pass. */
 export const scrape = Effect.fnUntraced(function*(site: HealthySite) {
   judgeNewCopies(site)
@@ -142,16 +153,19 @@ export const scrape = Effect.fnUntraced(function*(site: HealthySite) {
     detail: "it has no copy",
     limitMs: PASSING_MS
   }))
+  const screens: Array<Screen> = []
   for (const [host, process] of site.services) {
     if (process.code !== null) site.object("a process has ended", `${host}: ${process.lines.slice(-3).join(" ")}`)
     const flows = yield* readFlows(process)
     for (const flow of flows) {
       notePositions(site, flow)
       judgeFlow(site, host, flow)
+      screens.push({ process, flow })
     }
     yield* judgeHeadline(site, process)
     symptoms.push(...yield* listAlertSymptoms(site, process, flows))
   }
+  judgeScreens(site, screens)
   site.symptomsSinceMs = new Map(symptoms.map(({ detail, limitMs, rule, subject }) => {
     const sinceMs = site.symptomsSinceMs.get(rule + subject) ?? site.nowMs
     if (site.nowMs - sinceMs >= limitMs) site.object(rule, `${subject}: ${detail}`)
@@ -178,6 +192,11 @@ const findUnfinished = Effect.fnUntraced(function*(site: HealthySite, sinceMs: n
     if (!flow?.failover || Date.parse(flow.failover.at) < sinceMs) return { rule: "no verdict", detail: host }
     const lagging = flow.partitions.find(({ lag }) => lag !== 0)
     if (lagging !== undefined) return { rule: "a lag stays", detail: `${host}: ${JSON.stringify(lagging)}` }
+    if (flow.processes?.length !== site.services.size) {
+      return { rule: "a process does not list the others", detail: `${host}: ${JSON.stringify(flow.processes)}` }
+    }
+    const unknown = flow.groups?.find(({ isUnknown }) => isUnknown)
+    if (unknown !== undefined) return { rule: "a group stays unknown", detail: `${host}: ${unknown.group}` }
   }
   return null
 })

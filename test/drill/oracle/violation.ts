@@ -25,6 +25,7 @@ export interface Violation {
     | 26
     | 27
     | 28
+    | 29
   /** The kind of failure, which shrinking keeps. */
   readonly rule: string
   readonly detail: string

@@ -9,6 +9,7 @@ import { expectGaps, judgeBlockedPartitions } from "./gaps.ts"
 import { expectRepetition, judgeMemory, rememberFindings } from "./memory.ts"
 import { judgeReady, judgeReadyPromotion } from "./readiness.ts"
 import { listRereads, listSyncedGroups } from "./rereads.ts"
+import { ScreenJudge } from "./screens.ts"
 import { describeVerdict, isMirrored, readStatements, saysReady, type Statement } from "./status.ts"
 
 /** A process that thaws shows its old verdict until its timers have run. */
@@ -41,6 +42,15 @@ const noteVerdicts = (world: World, statements: ReadonlyArray<Statement>): void 
   world.standby.verdicts = verdicts
 }
 
+const screenJudges = new WeakMap<World, ScreenJudge>()
+
+const judgeScreens = (world: World, statements: ReadonlyArray<Statement>, nowMs: number): void => {
+  const judge = screenJudges.get(world) ?? new ScreenJudge()
+  screenJudges.set(world, judge)
+  const isCalm = world.down.size + world.network.impaired.size === 0
+  for (const untrue of judge.judge(statements, isCalm, nowMs)) world.fail({ invariant: 29, ...untrue })
+}
+
 /** Read the statements before the clusters, so that whatever they claim has happened by then. */
 export const judgeStatements = Effect.fnUntraced(function*(world: World, statements: ReadonlyArray<Statement>) {
   const nowMs = yield* Clock.currentTimeMillis
@@ -48,6 +58,7 @@ export const judgeStatements = Effect.fnUntraced(function*(world: World, stateme
   noteVerdicts(world, statements)
   rememberFindings(world, statements, nowMs)
   judgeBlockedPartitions(world)
+  judgeScreens(world, statements, nowMs)
   judgeHealthyHistory(world, statements, nowMs)
   for (const statement of statements) {
     if (statement.flow.state === "running") world.standby.started.add(statement.process)

@@ -22,10 +22,11 @@ const fail = (world: World, statement: Statement, rule: string, detail: string):
   world.fail({ invariant: 12, rule, detail: `${describeVerdict(statement)}: ${detail}` })
 
 const judgeGroup = (world: World, statement: Statement, group: string, nowMs: number): void => {
-  const listed = statement.flow.groups?.find((one) => one.group === group)
+  const row = statement.flow.groups?.find((one) => one.group === group)
+  const listed = row?.behindBelow === undefined && row?.isUnknown !== true ? row : undefined
   const records = listed?.behindRecords ?? 0
   const syncedAtMs = Date.parse(listed?.syncedAt ?? statement.flow.failover?.groupsSyncedAt ?? "")
-  // Only the leader has counts. The other processes show one time, which must suffice wherever an exact offset exists.
+  // Only the leader has small counts. For those, the other processes show one time, which must suffice wherever an exact offset exists.
   const oracles = statement.oracles.filter((oracle) => listed !== undefined || !isTangled(oracle))
     .filter((oracle) => listSyncedGroups(world, oracle).includes(group))
   const listCounted = (oracle: Oracle) =>

@@ -34,6 +34,7 @@ const setUp = (mode = "share", effective = "exactly-once") => {
     mirrored: 0,
     skipped: 0,
     deadLettered: 0,
+    leftOut: { addLeftOut: () => {} },
     partition: () => at,
     recordMirrored: () => {},
     markNonRetriable: () => {},

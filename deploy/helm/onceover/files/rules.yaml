@@ -460,7 +460,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The task "{{ $labels.task }}" of flow {{ $labels.flow }} has a problem.
-          description: onceover status prints it. Some tasks run only in the flow's leader, so check each process.
+          description: onceover status prints it, with its remedy.
           runbook: docs/guides/troubleshooting.md#alerts
 
       - alert: OnceoverBusy

@@ -160,6 +160,19 @@ describe("a share group's configs", () => {
       assert.isEmpty(listCodes(yield* run("promote")))
     })))
 
+  it("need attention if the standby lacks a share group's dead-letter topic, until the command has copied it", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const world = yield* configure()
+      world.east.configure("group", "workers", { "errors.deadletterqueue.topic.name": "dlq.workers" })
+      const afterCheck = yield* startService(world)
+      const { failover, summary } = yield* afterCheck
+      assert.match(summary.causes[0].headline, /group workers would reject on "west" would miss their dead-letter/)
+      const finding = failover.findings.find(({ code }) => code === "group-dead-letters-differ")
+      const added = readOptions(finding, "kafka-configs.sh", world.west)("--add-config")
+      world.west.configure("group", "workers", Object.fromEntries(added.split(",").map((pair) => pair.split("="))))
+      assert.deepStrictEqual((yield* afterCheck).summary.causes, [])
+    })))
+
   it("are named as unchecked if the mirror may not read them", () =>
     inVirtualTime(Effect.gen(function*() {
       const { run, west } = yield* configure()

@@ -96,7 +96,7 @@ for (const protocol of ["share", "consumer"]) {
 }
 
 const FAULTS = {
-  "1 partition is blocked in this process (orders-0)": ({ east, west }) => {
+  "1 partition is blocked (orders-0)": ({ east, west }) => {
     rejectWrites(west, "orders", codes.TOPIC_AUTHORIZATION_FAILED)
     east.write("orders", "d")
   },

@@ -67,7 +67,7 @@ describe("a flow's summary", () => {
       assert.include(screen, "failover   yes, with --force")
       assert.match(screen, /^ +onceover promote \/etc\/onceover.yaml --to west --force --dry-run$/m)
       assert.match(text, /state\n +topic-299-0 .* was 41 /)
-      assert.strictEqual(text.includes("150 partitions are blocked in this process"), detail === "full")
+      assert.strictEqual(text.includes("150 partitions are blocked"), detail === "full")
     }
   })
 
@@ -157,7 +157,7 @@ describe("a flow's summary", () => {
   it("blames one broker only for the failures of its cluster", () => {
     assert.deepStrictEqual(listHeadlines(ONE_BROKER_DOWN), [
       "1 of 3 brokers of the source \"east\" cannot be used",
-      "2 partitions are blocked in this process (audit-0, clicks-0)"
+      "2 partitions are blocked (audit-0, clicks-0)"
     ])
   })
 
@@ -165,7 +165,7 @@ describe("a flow's summary", () => {
     const denied = block("late", "denied", { cluster: "source", errorCode: 29 })
     assert.deepStrictEqual(listHeadlines(addProblems(SOURCE_DOWN, denied)), [
       EAST_DOWN,
-      "1 partition is blocked in this process (late-0)"
+      "1 partition is blocked (late-0)"
     ])
   })
 
@@ -204,12 +204,12 @@ describe("a flow's summary", () => {
       [
         "another topic lacks an ALLOW",
         addFindings(refuse("audit"), stall("logs"), deny("logs")),
-        ["1 partition is blocked in this process (audit-0)", DENIED]
+        ["1 partition is blocked (audit-0)", DENIED]
       ],
       [
         "a record is too large",
         addFindings(addProblems(BLOCKED, block("logs", "too large")), stall("logs"), deny("logs")),
-        ["1 partition is blocked in this process (logs-0)", DENIED]
+        ["1 partition is blocked (logs-0)", DENIED]
       ],
       [
         "the topic is paused",

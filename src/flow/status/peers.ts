@@ -1,0 +1,41 @@
+/** What one process knows about the other processes of its flow. service/processReports.ts keeps it up to date. */
+import type { GroupStatus, ProcessStatus } from "../../metrics/status.ts"
+import type { LeftOutTopic } from "./leftOut.ts"
+import type { FlowProblem, ProblemOwner } from "./problems.ts"
+
+export type ProcessAddress = Omit<typeof ProcessStatus.Type, "isSelf">
+
+/** A problem that another process has reported. */
+export interface PeerProblem extends FlowProblem {
+  readonly owner: Pick<ProblemOwner, "name" | "shownAs">
+  /** On that process's clock. */
+  readonly sinceMs: number
+  /** That process's instance id. */
+  readonly instance: string
+  /** The target has rejected a record of the partition, so a retry will not unblock it. */
+  readonly isRejected?: boolean
+  /** How many more problems like it the report has no room to name. */
+  readonly omitted?: number
+}
+
+/** The leader's groups that are not ready, or would read many records again. */
+export interface NotableGroups {
+  readonly listed: ReadonlyArray<typeof GroupStatus.Type>
+  /** Each other group would read fewer records again. Null if not all of those are known to be ready. */
+  readonly behindBelow: number | null
+}
+
+export interface FlowPeers {
+  /** This process first. Null if they are unknown, as while the target is down. */
+  readonly processes: ReadonlyArray<ProcessAddress> | null
+  readonly problems: ReadonlyArray<PeerProblem>
+  readonly leftOut: ReadonlyArray<LeftOutTopic>
+  /** Null unless the leader is another process, and is known to report them. */
+  readonly groups: NotableGroups | null
+  /** The groups that were synced when the control topic was last read. */
+  readonly groupNames: ReadonlyArray<string>
+}
+
+export const UNKNOWN_PEERS: FlowPeers = { processes: null, problems: [], leftOut: [], groups: null, groupNames: [] }
+
+export const hasPeers = ({ processes }: FlowPeers): boolean => (processes?.length ?? 0) > 1

@@ -1,0 +1,11 @@
+import { hostname, networkInterfaces } from "node:os"
+import { type HostPort, showHostPort } from "../kafka/wire/settings.ts"
+
+/** The address at which others reach a server. For one on every interface that is an IP address, because a pod's name does not resolve. */
+export const findOwnUrl = ({ host, port }: HostPort): string => {
+  if (host !== "::" && host !== "0.0.0.0") return `http://${showHostPort({ host, port })}`
+  const external = Object.values(networkInterfaces()).flatMap((all = []) => all.filter(({ internal }) => !internal))
+  const found = external.find(({ family }) => family === "IPv4") ??
+    external.find(({ scopeid }) => host === "::" && scopeid === 0)
+  return `http://${showHostPort({ host: found?.address ?? hostname(), port })}`
+}

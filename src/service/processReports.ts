@@ -1,0 +1,140 @@
+/**
+ * Lets every process describe the whole flow. A process alone knows its blocked partitions, the problems of its tasks and the records
+ * that it leaves out, and only the leader knows the groups. So each keeps a report of those in the control topic, and reads the others'.
+ *
+ * - While all is well, nothing is written. The processes' addresses are in the leader election group, and need no record.
+ * - A report counts only while its process is a member of that group. The leader deletes the others.
+ * - Every start reads the whole control topic, so the larger a report is, the less often it is written.
+ */
+import { Clock, Effect, type Scope } from "effect"
+import { LocationsRecord } from "../failover/readiness/verdictRecords.ts"
+import type { PolledControlLog } from "../flow/control/controlLog.ts"
+import type { Leadership } from "../flow/control/leader.ts"
+import type { FlowProcess } from "../flow/control/otherProcesses.ts"
+import type { ControlRecord } from "../flow/control/recordKind.ts"
+import { type FlowPeers, type ProcessAddress, UNKNOWN_PEERS } from "../flow/status/peers.ts"
+import { listGroups } from "../flow/status/statusDocument.ts"
+import { nowMs } from "../kafka/wire/retry.ts"
+import type { FlowHandle } from "./flowHandle.ts"
+import { type ProcessReport, ProcessReportRecord } from "./summary/controlRecords.ts"
+import { isNotable, listReportedProblems, makeReport, NOTABLE_REREADS, outlineReport } from "./summary/processReport.ts"
+
+const TICK_MS = 1_000
+/** The average rates of writing, for a report that is about something new and for one that only has other counts or messages. */
+const NEWS_CHARACTERS_PER_SECOND = 2_000
+const DETAIL_CHARACTERS_PER_SECOND = 50
+/** A new group is not ready until the next pass of group sync. */
+const PASSING_GROUP_MS = 10_000
+/** If the control topic has not been read for this long, the other processes are unknown. */
+const UNREAD_MS = 10_000
+/** The leader lists a new process later than that can write. */
+const DEPARTED_MS = 30_000
+const DELETE_TIMEOUT_MS = 1_000
+
+export interface ProcessReportParts extends Pick<FlowHandle, "flow" | "metrics" | "state"> {
+  readonly processId: string
+  readonly address: ProcessAddress
+  readonly controlLog: PolledControlLog
+  readonly leadership: Pick<Leadership, "leads">
+  /** The other members of the leader election group. Null if they are unknown. */
+  readonly listOthers: () => ReadonlyArray<FlowProcess> | null
+}
+
+/** Returns a function that takes the names of the present, and returns those that it has been given without a break for `periodMs`. */
+const makeLastingFilter = (periodMs: number) => {
+  let sinceMs: ReadonlyMap<string, number> = new Map()
+  return (names: ReadonlyArray<string>, atMs: number): ReadonlySet<string> => {
+    sinceMs = new Map(names.map((name) => [name, sinceMs.get(name) ?? atMs]))
+    return new Set(names.filter((name) => atMs - (sinceMs.get(name) ?? atMs) >= periodMs))
+  }
+}
+
+const readPeers = (parts: ProcessReportParts, monotonicMs: number): FlowPeers => {
+  const { address, controlLog, flow, leadership, listOthers } = parts
+  const records = controlLog.cached()
+  const located = flow.offsets.syncGroups ? LocationsRecord.get(records, [])?.groups ?? [] : []
+  const groupNames = located.filter(({ moved }) => !moved).map(({ group }) => group)
+  const others = monotonicMs - controlLog.readAtMs() > UNREAD_MS ? null : listOthers()
+  if (others === null) return { ...UNKNOWN_PEERS, groupNames }
+  const reports = others.flatMap(({ address: { instance }, id }) => {
+    const report = id === null ? undefined : ProcessReportRecord.get(records, [id])
+    return report === undefined ? [] : [{ ...report, instance: instance ?? "unknown" }]
+  })
+  const hasReportingLeader = !leadership.leads() && others.length > 0 && others.every(({ hasReports }) => hasReports)
+  const groups = reports.find((one) => one.groups)?.groups ?? { listed: [], behindBelow: NOTABLE_REREADS }
+  return {
+    processes: [address, ...others.map((one) => one.address)],
+    problems: reports.flatMap((report) => listReportedProblems(report, report.instance)),
+    leftOut: reports.flatMap(({ leftOut }) => leftOut),
+    groups: hasReportingLeader ? groups : null,
+    groupNames
+  }
+}
+
+class ReportWriter {
+  readonly #parts: ProcessReportParts
+  readonly #selectLastingGroups = makeLastingFilter(PASSING_GROUP_MS)
+  readonly #selectDeparted = makeLastingFilter(DEPARTED_MS)
+  #writtenAtMs = -Infinity
+
+  constructor(parts: ProcessReportParts) {
+    this.#parts = parts
+  }
+
+  #makeReport(monotonicMs: number, wallMs: number): ProcessReport | null {
+    const { leadership, listOthers, state } = this.#parts
+    const notable = leadership.leads() ? listGroups(this.#parts, wallMs).filter(isNotable) : []
+    const lasting = this.#selectLastingGroups(notable.map(({ group }) => group), monotonicMs)
+    // A lone process has no reader.
+    if ((listOthers()?.length ?? 0) === 0) return null
+    return makeReport(state, notable.filter(({ group }) => lasting.has(group)), wallMs)
+  }
+
+  #planOwn(monotonicMs: number, wallMs: number): ReadonlyArray<ControlRecord> {
+    const { controlLog, processId } = this.#parts
+    const stored = ProcessReportRecord.get(controlLog.cached(), [processId])
+    const report = this.#makeReport(monotonicMs, wallMs)
+    if (report === null) return stored === undefined ? [] : [ProcessReportRecord.tombstone([processId])]
+    const [key, value] = ProcessReportRecord.make([processId], report)
+    if (controlLog.cached().get(key) === value) return []
+    const isNews = stored === undefined || outlineReport(stored) !== outlineReport(report)
+    const rate = isNews ? NEWS_CHARACTERS_PER_SECOND : DETAIL_CHARACTERS_PER_SECOND
+    if ((monotonicMs - this.#writtenAtMs) / 1_000 * rate < value.length) return []
+    this.#writtenAtMs = monotonicMs
+    return [[key, value]]
+  }
+
+  #planDeletions(monotonicMs: number): ReadonlyArray<ControlRecord> {
+    const { controlLog, leadership, listOthers, processId } = this.#parts
+    const others = leadership.leads() ? listOthers() : null
+    const present = new Set([processId, ...others?.map(({ id }) => id) ?? []])
+    const stored = others === null ? [] : ProcessReportRecord.list(controlLog.cached()).map(([[id]]) => id)
+    const departed = this.#selectDeparted(stored.filter((id) => !present.has(id)), monotonicMs)
+    return [...departed].map((id) => ProcessReportRecord.tombstone([id]))
+  }
+
+  /** The next call repeats a write that has failed. */
+  get write(): Effect.Effect<void> {
+    return Effect.zipWith(nowMs, Clock.currentTimeMillis, (monotonicMs, wallMs) => [
+      ...this.#planOwn(monotonicMs, wallMs),
+      ...this.#planDeletions(monotonicMs)
+    ]).pipe(Effect.flatMap(this.#parts.controlLog.write), Effect.ignore)
+  }
+}
+
+/** Reading and writing are separate loops, so that a write that hangs cannot keep the others' reports on display. */
+export const exchangeReports = Effect.fnUntraced(function*(
+  parts: ProcessReportParts
+): Effect.fn.Return<void, never, Scope.Scope> {
+  const { controlLog, processId, state } = parts
+  yield* Effect.addFinalizer(() => {
+    state.peers = { ...UNKNOWN_PEERS, groupNames: state.peers.groupNames }
+    if (ProcessReportRecord.get(controlLog.cached(), [processId]) === undefined) return Effect.void
+    const write = controlLog.write([ProcessReportRecord.tombstone([processId])])
+    return Effect.ignore(Effect.timeout(Effect.interruptible(write), DELETE_TIMEOUT_MS))
+  })
+  const read = Effect.map(nowMs, (monotonicMs) => void (state.peers = readPeers(parts, monotonicMs)))
+  for (const step of [read, new ReportWriter(parts).write]) {
+    yield* Effect.forkScoped(Effect.forever(Effect.delay(step, TICK_MS)))
+  }
+})
