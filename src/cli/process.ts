@@ -6,6 +6,8 @@
  * with 1. SIGHUP makes a continuous `run` read its file again. The exit is explicit because native clients may keep the event loop alive.
  */
 import { Cause, Effect, Exit, Fiber, Latch } from "effect"
+import { writeFileSync } from "node:fs"
+import { Socket } from "node:net"
 import type { Environment } from "../config/references.ts"
 import { describeUncaught } from "../mirror/transforms/userErrors.ts"
 import { escapeControls } from "../util/escapeControls.ts"
@@ -59,27 +61,39 @@ const crashOnUncaught = (error: unknown): never => {
   return exitImmediately(EXIT_FAILED)
 }
 
-/** `exitCode` returns null while the command is still running. */
-const watchForCrashes = (isService: boolean, exitCode: () => number | null): void => {
+const watchForCrashes = (): void => {
   process.on("uncaughtException", crashOnUncaught)
   process.on("unhandledRejection", crashOnUncaught)
-  if (isService) {
-    // Node's warnings and a transform module's console use these streams.
-    for (const stream of [process.stdout, process.stderr]) stream.on("error", () => {})
-    return
-  }
-  // A closed pipe (`onceover status | head`) is not a failure.
-  process.stdout.on(
-    "error",
-    (error: NodeJS.ErrnoException) => error.code === "EPIPE" ? process.exit(exitCode() ?? 0) : crash(error)
-  )
+  // No failed write may stop the work. Node's warnings and a transform module's console use these streams too.
+  for (const stream of [process.stdout, process.stderr]) stream.on("error", () => {})
 }
 
-/** Pipes are written asynchronously, so exiting before they drain would truncate the output. */
+/** Writes a command's report. `onFailure` gets the first error, after which the rest is discarded. */
+const makeReportWriter = (onFailure: (error: NodeJS.ErrnoException) => void): (text: string) => void => {
+  const { stdout } = process
+  const isStream: boolean = stdout instanceof Socket
+  let hasFailed = false
+  const fail = (error?: Error | null): void => {
+    if (!error || hasFailed) return
+    hasFailed = true
+    onFailure(error)
+  }
+  return (text) => {
+    if (hasFailed) return
+    if (isStream) return void stdout.write(text, fail)
+    // Node's stream for a file ignores a partial write, which is how a disk that fills up first shows.
+    try {
+      writeFileSync(stdout.fd, text)
+    } catch (error) {
+      fail(error instanceof Error ? error : new Error(String(error)))
+    }
+  }
+}
+
+/** Pipes are written asynchronously, so exiting before they drain would truncate the output, and miss its errors. */
 const afterFlush = (end: () => void): void => {
   const { stderr, stdout } = process
-  if (stdout.writableLength === 0 && stderr.writableLength === 0) end()
-  else stdout.write("", () => stderr.write("", end))
+  stdout.write("", () => stderr.write("", end))
 }
 
 /** Unlike a report, the service's log must not keep it from exiting. */
@@ -130,7 +144,16 @@ export const runProcess = (
   let exitCode: number | null = null
   const line = parseCommandLine(args)
   const isService = "command" in line && line.command === "run"
-  watchForCrashes(isService, () => exitCode)
+  watchForCrashes()
+  let isOutputLost = false
+  const writeReport = makeReportWriter(({ code, message }) => {
+    // A closed pipe (`onceover status | head`) is not a failure.
+    isOutputLost = code !== "EPIPE"
+    if (isOutputLost) printError(`standard output could not be written: ${message}`)
+    // Any other command finishes its work first.
+    if (runsUntilStopped(line)) process.exit(isOutputLost ? EXIT_FAILED : 0)
+  })
+  const withOutput = (code: number): number => code === 0 && isOutputLost ? EXIT_FAILED : code
   /** null unless the service is running. Only the service uses native clients. */
   let stopMs: number | null = null
   const hangup = Latch.makeUnsafe()
@@ -138,7 +161,7 @@ export const runProcess = (
     env,
     pipeline,
     awaitReload: Effect.andThen(hangup.await, Effect.asVoid(hangup.close)),
-    out: (text) => void process.stdout.write(text),
+    out: isService ? (text) => void process.stdout.write(text) : writeReport,
     err: (text) => void process.stderr.write(text),
     screen: process.stdout.isTTY === true
       ? {
@@ -156,14 +179,14 @@ export const runProcess = (
     process.on("SIGHUP", () => hangup.openUnsafe())
   }
   const fiber = Effect.runFork(program(line, io))
-  watchForSignals(fiber, () => stopMs ?? 0, () => exitCode)
+  watchForSignals(fiber, () => stopMs ?? 0, () => exitCode === null ? null : withOutput(exitCode))
   // This timer keeps an idle service alive when the event loop has nothing else to do.
   setInterval(() => {}, KEEP_ALIVE_MS)
   fiber.addObserver((exit) => {
     const end = (code: number): void => {
       exitCode = code
       const afterOutput = isService ? afterLastLines : afterFlush
-      afterOutput(() => stopMs === null ? process.exit(code) : exitImmediately(code))
+      afterOutput(() => stopMs === null ? process.exit(withOutput(code)) : exitImmediately(code))
     }
     if (Exit.isSuccess(exit)) end(exit.value)
     else if (Cause.hasInterruptsOnly(exit.cause)) {

@@ -330,6 +330,26 @@ describe("status", () => {
   })
 })
 
+describe("a report that cannot be written", () => {
+  const runInShell = (script: string) => {
+    const args = [process.execPath, join(projectRoot, CLI_FIXTURE), "check", file("full.yaml", config()), "--json"]
+    const env = { PATH: process.env["PATH"], LONG: "1", OUT: join(folder, "report.json") }
+    return spawnSync("sh", ["-c", script, "sh", ...args], { env, encoding: "utf8" })
+  }
+
+  it.runIf(existsSync("/dev/full"))("fails the command, and names the cause", () => {
+    const { status, stderr } = runInShell("\"$@\" > /dev/full")
+    assert.strictEqual(status, 1)
+    assert.match(stderr, /^onceover: standard output could not be written: ENOSPC[^\n]*\n$/)
+  })
+
+  it("fails the command if only its first part fits", () => {
+    const { status, stderr } = runInShell("trap '' XFSZ; ulimit -f 100; \"$@\" > \"$OUT\"")
+    assert.strictEqual(status, 1)
+    assert.include(stderr, "standard output could not be written: EFBIG")
+  })
+})
+
 describe("a report larger than the pipe buffer", () => {
   it("is written completely", async () => {
     const end = await startCli(["check", file("long.yaml", config()), "--json"], {
