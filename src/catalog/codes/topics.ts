@@ -1,6 +1,6 @@
 /** The findings about topics and their records. */
 import type { FindingDefinitions } from "../definition.ts"
-import { ACTIVE_CLIENT, APPLICATION, DAMAGE, DELETION, STATE, STRANDED } from "../kinds.ts"
+import { ACTIVE_CLIENT, APPLICATION, DAMAGE, DELETION, STATE, STRANDED, UNREAD } from "../kinds.ts"
 
 /** The default name of a schema registry's log. */
 export const REGISTRY_TOPIC = "_schemas"
@@ -41,7 +41,16 @@ export const TOPIC_FINDINGS = {
     headline: ({ target, topics }) => `the copy of ${topics} on "${target}" differs from the original`,
     remedy: KEEP_COPY,
     about:
-      "The comparison found lost, duplicated, altered or foreign records on the target, or could not compare a partition. `verify` lists them. To get an exact copy, [replace it](../guides/operating.md#replace-a-damaged-copy). Without a comparison, `check` and the service report it for a target topic that was recreated or renamed."
+      "The comparison found lost, duplicated, altered or foreign records on the target. `verify` lists them. To get an exact copy, [replace it](../guides/operating.md#replace-a-damaged-copy). Without a comparison, `check` and the service report it for a target topic that was recreated or renamed."
+  },
+  "not-compared": {
+    ...UNREAD,
+    severity: "problem",
+    accept: { flag: true, file: false, broader: "differences" },
+    follows: ["source", "target"],
+    isOnlyInCommands: true,
+    about:
+      "The comparison could not be completed, so it is unknown whether the copy is exact. The message gives the cause, such as a request that has timed out or was denied. Keep the copy, fix that cause, and run the command again. On a slow link, one batch must arrive within `request.timeout.ms`."
   },
   "copies-deleted": {
     ...DAMAGE,
@@ -96,7 +105,7 @@ export const TOPIC_FINDINGS = {
     isChosen: true,
     isStanding: true,
     about:
-      "The source still keeps old records that the target lacks, so an application that reads from the beginning gets fewer records after a failover. The message gives the reason. The records precede the flow's start, the copy is meant to have a shorter retention, it fills its `retention.bytes` or its size is unknown, they had expired before a retention was raised, they were deleted before the cluster became the standby, or their age is unknown. In a compacted topic, the target also lacks each key that was not written again. Records that are older than the source's own `retention.ms` do not count. If an application needs them, the printed replay mirrors them again, but duplicates the others. A replay is not possible with equal offsets, or for records from before a `reverse`. Only a [new copy](../guides/operating.md#replace-a-damaged-copy) gets those."
+      "The source still keeps old records that the target lacks, so an application that reads from the beginning gets fewer records after a failover. The message gives the reason. The records precede the flow's start, the copy is meant to have a shorter retention, its readable records fill its `retention.bytes` or its size is unknown, they had expired before a retention was raised, they were deleted before the cluster became the standby, or their age is unknown. In a compacted topic, the target also lacks each key that was not written again. Records that are older than the source's own `retention.ms` do not count. If an application needs them, the printed replay mirrors them again, but duplicates the others. A replay is not possible with equal offsets, or for records from before a `reverse`. Only a [new copy](../guides/operating.md#replace-a-damaged-copy) gets those. A large copy's readable bytes are estimated from samples, so a deletion of less than a tenth of it can pass for its size limit."
   },
   "copy-starts-earlier": {
     ...APPLICATION,
@@ -166,7 +175,7 @@ export const TOPIC_FINDINGS = {
     remedy: "If an application uses the topic, map it to itself in topic.mapping",
     acceptableIf: "the topic holds a mirror's heartbeats",
     about:
-      "A selected topic has a name like `devices.heartbeats`, but its first records are not heartbeats, or cannot be read. An empty topic, or one that is called `heartbeats`, is reported only if a group reads it. By its name, onceover treats it as a heartbeat topic of MirrorMaker 2: its copy gets a prefix under every replication policy, and a failover leaves it out. If it is an application's topic and the flow keeps names, map the topic to itself in `topic.mapping`, delete the prefixed copy, and `replay` the topic. If the flow adds prefixes, promote the topic with `--topic`. If it does hold a mirror's heartbeats, allow this finding."
+      "A selected topic has a name like `devices.heartbeats`, but its first records are not heartbeats, or cannot be read. An empty topic is reported only if a group reads it. onceover treats it as a heartbeat topic of MirrorMaker 2: its copy has a prefix under every replication policy, and a failover leaves it out. That happens if the topic was compacted and empty, or unreadable, when the flow first saw it, if its prefixed copy already exists, or if the flow writes its own heartbeats under that name. If it is an application's topic and the flow keeps names, map the topic to itself in `topic.mapping`, delete the prefixed copy, and `replay` the topic. If the flow adds prefixes, promote the topic with `--topic`. If it does hold a mirror's heartbeats, allow this finding."
   },
   "source-topic-hidden": {
     ...STATE,

@@ -89,9 +89,13 @@ const countDifferences = (one: VerifiedPartition): number => {
   return lost - deleted + doubled + altered + foreign + stale - deletedKeys
 }
 
-const hasDifferences = (one: VerifiedPartition): boolean =>
-  one.problem !== null ||
-  ((one.deleted ?? one.deletedKeys) === undefined ? !one.equal : countDifferences(one) + (one.ambiguous ?? 0) > 0)
+const isUncompared = ({ isDamaged, problem }: VerifiedPartition): boolean => problem !== null && isDamaged !== true
+
+/** The counts of a comparison that has had a problem are no evidence. */
+const hasDifferences = (one: VerifiedPartition): boolean => {
+  if (one.problem !== null) return !isUncompared(one)
+  return (one.deleted ?? one.deletedKeys) === undefined ? !one.equal : countDifferences(one) + (one.ambiguous ?? 0) > 0
+}
 
 const toJudgedStarts = (one: VerifiedPartition): ReadonlyArray<JudgedStarts> =>
   one.sourceTopics.map((topic) => ({ ...one, topic, onlyOnSource: { ...one.onlyOnSource, lost: one.deleted ?? 0 } }))
@@ -141,15 +145,22 @@ export const findDifferences = (snapshot: TopicSnapshot, verified: VerifiedFlow 
     const message = problem === null
       ? differs +
         (isOnlyConverted(partitions) ? `, only because ${describeConversion(partitions[0]?.converted ?? [])}` : "")
-      : `${topic} could not be compared: ${problem}`
+      : `the copy of ${topic} on "${flow.target}" lacks records: ${problem}`
     return makeFinding("differences", aboutTopic(topic), message, {
       records: problem === null ? records : null,
       remedies: adviseOnDifferences(snapshot, topic, partitions)
     })
   })
+  const uncompared = [...groupByTopic(verified?.partitions.filter(isUncompared) ?? [])].map(([topic, [first]]) => {
+    const remedies = [{ text: "Fix that cause. Then, to compare it", command: makeVerifyCommand(snapshot, topic) }]
+    const message = `${topic} could not be compared: ${first?.problem}`
+    return makeFinding("not-compared", aboutTopic(topic), message, { remedies })
+  })
   const isExplained = verified?.partitions.some(({ equal }) => !equal) === true
   const problem = verified?.problem ?? (isExplained ? null : "the clusters could not be compared")
-  return problem === null ? findings : [...findings, makeFinding("differences", aboutFlow(flow.name), problem)]
+  const code = (verified?.partitions.length ?? 0) > 0 ? "differences" : "not-compared"
+  const ofFlow = problem === null ? [] : [makeFinding(code, aboutFlow(flow.name), problem)]
+  return [...findings, ...uncompared, ...ofFlow]
 }
 
 /** `dryRun`: the command has not tried to mirror the backlog. `stalled`: the topics in which the running flow cannot. */

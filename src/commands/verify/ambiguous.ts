@@ -102,7 +102,7 @@ export const addAmbiguous = Effect.fnUntraced(
         "If an application has passed that header on, produce its records to the target too"
       const cause = findHarmlessCause(source, wholeTarget, undecided === count)
       const verdict = cause === null
-        ? { equal: false, problem: report.problem ?? message }
+        ? report.problem === null && { equal: false, problem: message, isDamaged: true as const }
         : { notes: [...report.notes, `${message}. If ${cause}, no action is needed`] }
       report = { ...report, ...verdict, ambiguous: (report.ambiguous ?? 0) + count }
     }

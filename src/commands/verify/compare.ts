@@ -377,6 +377,10 @@ const compareRanges = (
     const { sources, target } = pair
     const empty = emptyReport(sources, topic, partition)
     const pending = sumOf(sources, ({ optionalTo, to, unprocessed }) => optionalTo - to + size(unprocessed))
+    const replayProblem = ranges.map(findReplayProblem).find((found) => found !== null)
+    const unreadable = replayProblem ?? findUncomparedDamage(ranges, whole)
+    const cleaned = unreadable === null ? yield* findCleanedOriginals(comparison, ranges, whole) : null
+    const isLeftOut = replayProblem !== undefined && ranges.every(({ replay }) => replay?.start !== null)
     const report: VerifiedPartition = {
       ...empty,
       target: { from: target.from, to: target.to, records: 0 },
@@ -386,8 +390,8 @@ const compareRanges = (
         ...(target.hashing.timestamps ? [] : [APPEND_TIME]),
         ...([...sources, target].some(({ cleanedOffsets }) => cleanedOffsets !== undefined) ? [WAS_COMPACTED] : [])
       ],
-      problem: ranges.map(findReplayProblem).find((found) => found !== null) ?? findUncomparedDamage(ranges, whole) ??
-        (yield* findCleanedOriginals(comparison, ranges, whole))
+      problem: unreadable ?? cleaned,
+      ...(isLeftOut || cleaned !== null) && { isDamaged: true }
     }
     const reached = report.problem === null && task.known === null
       ? equal?.inOrder ?? (yield* compareInOrder(comparison, pair))

@@ -4,8 +4,12 @@
  * Nothing is hashed. At the first record that differs it stops, and compare.ts finds out why.
  */
 import { Effect } from "effect"
-import { fetchPartition } from "../../kafka/group/fetch/fetchPartition.ts"
-import { lengthOf, type PartitionRange } from "../../kafka/group/fetch/rangeReader.ts"
+import {
+  fetchInRange,
+  lengthOf,
+  type PartitionRange,
+  type RangeReadOptions
+} from "../../kafka/group/fetch/rangeReader.ts"
 import { isProvenance } from "../../topics/provenanceHeader.ts"
 import { overlaps } from "../../util/offsetRanges.ts"
 import { LARGE_BATCH_BYTES } from "../../kafka/wire/batch/compression.ts"
@@ -20,7 +24,6 @@ import { CHUNK_RECORDS, isUnprocessed, visitExpected } from "./expected.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
 import type { HashOptions } from "./digest.ts"
 import type { Comparison, RangePair, Reach, ComparedRange, TargetRange } from "./ranges.ts"
-import { type ComparedCluster, fetchSmallRange, SMALL_RANGE } from "./smallFetches.ts"
 
 /** A position in one partition. */
 class Cursor {
@@ -105,14 +108,11 @@ class Cursor {
   }
 
   /** Fetches if no batch is left. Offsets from `announced` on are not reported as progress. */
-  fill(reading: ComparedCluster, announced: number) {
+  fill(reading: RangeReadOptions, announced: number) {
     const [range, offset] = [this.#range, this.fetched]
     if (this.batch !== undefined || offset >= range.to) return Effect.void
     const options = { ...reading, readCommitted: reading.committed, line: this.#line }
-    const fetch = offset === range.from && lengthOf([range]) <= SMALL_RANGE
-      ? fetchSmallRange(options, range)
-      : reading.cluster.retrying(fetchPartition(options, range, offset), range)
-    return Effect.map(fetch, (found) => {
+    return Effect.map(fetchInRange(options, range, offset), (found) => {
       this.fetched = found.next > offset ? found.next : Math.max(offset, found.end)
       this.#batches = found.batches
       this.#index = 0

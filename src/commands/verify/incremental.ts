@@ -10,8 +10,7 @@ import { Clock, Effect } from "effect"
 import { hash } from "node:crypto"
 import { readFile } from "node:fs/promises"
 import type { ResolvedFlow } from "../../config/types.ts"
-import { fetchPartition } from "../../kafka/group/fetch/fetchPartition.ts"
-import type { PartitionRange, RangeReadOptions } from "../../kafka/group/fetch/rangeReader.ts"
+import { fetchInRange, type PartitionRange, type RangeReadOptions } from "../../kafka/group/fetch/rangeReader.ts"
 import type { ControlLog } from "../../flow/control/controlLog.ts"
 import { VerifiedPrefixRecord } from "../../sync/controlRecords.ts"
 import { DirectionRecord } from "../../flow/commands/controlRecords.ts"
@@ -35,7 +34,6 @@ import {
   trimToReplay
 } from "./ranges.ts"
 import type { VerifiedPartition } from "./report.ts"
-import { SMALL_RANGE } from "./smallFetches.ts"
 
 type VerifiedPrefix = NonNullable<ReturnType<typeof VerifiedPrefixRecord.get>>
 type LogPosition = VerifiedPrefix["source"]
@@ -55,7 +53,7 @@ const describeSettings = async (flow: ResolvedFlow): Promise<string> => {
 const fetchCrc = (reading: RangeReadOptions, range: PartitionRange, offset: number) => {
   const options = { ...reading, readCommitted: reading.committed, maxBytes: 1, line: new FetchSizeOnTimeout() }
   return Effect.map(
-    reading.cluster.retrying(fetchPartition(options, range, offset), range),
+    fetchInRange(options, range, offset),
     ({ batches: [batch] }) => batch !== undefined && batch.baseOffset <= offset ? batch.crc : -1
   )
 }
@@ -127,21 +125,6 @@ const addEarlier = (report: VerifiedPartition, earlier: VerifiedPrefix | undefin
   }
 }
 
-/** The most offsets that count as few, so that many such partitions can be compared at once. */
-const FEW_OFFSETS = 5_000
-
-/** Whether even a complete comparison reads only a few records. */
-const isTiny = Effect.fnUntraced(function*({ findTarget }: Comparison, { routed, sources }: MergedSources) {
-  const [source] = sources
-  if (routed || source === undefined) return false
-  if (sources.some(({ logStart, optionalTo }) => optionalTo - logStart > SMALL_RANGE)) return false
-  const target = yield* findTarget(source.targetTopic, source.partition)
-  return target === null || target.to - target.from <= SMALL_RANGE
-})
-
-/** Runs a comparison when there is memory for it. */
-export type Schedule = <A, E>(isSmall: boolean, work: Effect.Effect<A, E>) => Effect.Effect<A, E>
-
 /** Whether a change of the log's records would also change its id, leader epoch, start or end. */
 const showsChanges = ({ compacted, leaderEpoch = -1, retention, topicId }: ComparedRange | TargetRange): boolean =>
   isTopicId(topicId) && leaderEpoch >= 0 && !compacted && retention !== undefined
@@ -186,7 +169,7 @@ export const openPrefixes = Effect.fnUntraced(
       return counts === null ? undefined : { ...found, counts, source: onSource, target: onTarget }
     })
 
-    const compareNew = Effect.fnUntraced(function*(comparison: Comparison, group: MergedSources, schedule: Schedule) {
+    const compareNew = Effect.fnUntraced(function*(comparison: Comparison, group: MergedSources) {
       const valid = new Map<string, VerifiedPrefix>()
       for (const source of group.sources) {
         const found = yield* findValid(comparison, source)
@@ -205,12 +188,11 @@ export const openPrefixes = Effect.fnUntraced(
             (target) =>
               target && { ...target, plannedFrom: target.from, from: earlierIn(topic)?.target[0] ?? target.from }
           )
-        const isSmall = sources.every(({ from, optionalTo }) => optionalTo - from <= FEW_OFFSETS)
-        results = yield* schedule(isSmall, compareGroup({ ...comparison, findTarget }, { ...group, sources }))
+        results = yield* compareGroup({ ...comparison, findTarget }, { ...group, sources })
       }
       if (results?.every(isConclusive) !== true) {
         valid.clear()
-        results = yield* schedule(yield* isTiny(comparison, group), compareGroup(comparison, group))
+        results = yield* compareGroup(comparison, group)
       }
       const reports = results.map(({ report }) => addEarlier(report, earlierIn(report.targetTopic)))
       for (const source of group.sources) {
@@ -255,10 +237,10 @@ export const openPrefixes = Effect.fnUntraced(
       return JSON.stringify([settingsHash, listBasis(source, target), planned, target])
     })
 
-    const compare = Effect.fnUntraced(function*(comparison: Comparison, group: MergedSources, schedule: Schedule) {
+    const compare = Effect.fnUntraced(function*(comparison: Comparison, group: MergedSources) {
       const [source] = group.sources
       if (kept === undefined || source === undefined || group.routed) {
-        return yield* compareNew(comparison, group, schedule)
+        return yield* compareNew(comparison, group)
       }
       const name = partitionNameOf(source)
       const state = yield* describeState(comparison, source)
@@ -266,7 +248,7 @@ export const openPrefixes = Effect.fnUntraced(
       if (earlier?.state === state) return earlier.reports
       // A config that deletes records may be reverted before the next comparison.
       kept.delete(name)
-      const reports = yield* compareNew(comparison, group, schedule)
+      const reports = yield* compareNew(comparison, group)
       if (state !== null && reports.every(({ equal }) => equal)) results.set(name, { state, reports })
       return reports
     })

@@ -3,13 +3,18 @@
  * show them: only the log cleaner leaves offsets without a record, and a broker marks each batch whose timestamps it has set.
  */
 import { Effect } from "effect"
-import { fetchPartition, type PartitionFetchResult } from "../../kafka/group/fetch/fetchPartition.ts"
-import { lengthOf, type PartitionRange, type RangeReadOptions } from "../../kafka/group/fetch/rangeReader.ts"
+import type { PartitionFetchResult } from "../../kafka/group/fetch/fetchPartition.ts"
+import {
+  fetchInRange,
+  lengthOf,
+  type PartitionRange,
+  type RangeReadOptions
+} from "../../kafka/group/fetch/rangeReader.ts"
 import { FetchSizeOnTimeout } from "../../kafka/wire/client/fetchSize.ts"
 import { between, size, subtract } from "../../util/offsetRanges.ts"
 import { sum } from "../../util/sum.ts"
 import type { Comparison, ComparedRange, TargetRange } from "./ranges.ts"
-import { type ComparedCluster, fetchSmallRange, SMALL_FETCH_BYTES } from "./smallFetches.ts"
+import { SMALL_FETCH_BYTES } from "./smallFetches.ts"
 
 /** What one response shows, for the offsets from `from` up to `next`. */
 const inspectFetched = (fetched: PartitionFetchResult, { from, to }: PartitionRange) => {
@@ -25,7 +30,7 @@ const readHistory = Effect.fnUntraced(function*(reading: RangeReadOptions, range
   const options = { ...reading, readCommitted: false, line: new FetchSizeOnTimeout() }
   const history = { cleanedOffsets: 0, hasAppendTime: false }
   for (let from = range.from; from < range.to;) {
-    const fetched = yield* reading.cluster.retrying(fetchPartition(options, range, from), range)
+    const fetched = yield* fetchInRange(options, range, from)
     const { cleanedOffsets, hasAppendTime, next } = inspectFetched(fetched, { ...range, from })
     if (next === from) break
     history.cleanedOffsets += cleanedOffsets
@@ -40,10 +45,10 @@ const readHistory = Effect.fnUntraced(function*(reading: RangeReadOptions, range
  * Whether the log cleaner has removed some of a range's oldest records, which it does first. Takes one small fetch, so it misses a
  * compaction that has kept all of those.
  */
-export const hasCleanedStart = Effect.fnUntraced(function*(reading: ComparedCluster, range: PartitionRange) {
+export const hasCleanedStart = Effect.fnUntraced(function*(reading: RangeReadOptions, range: PartitionRange) {
   if (range.from >= range.to) return false
   const options = { ...reading, maxBytes: SMALL_FETCH_BYTES, readCommitted: false, line: new FetchSizeOnTimeout() }
-  return inspectFetched(yield* fetchSmallRange(options, range), range).cleanedOffsets > 0
+  return inspectFetched(yield* fetchInRange(options, range, range.from), range).cleanedOffsets > 0
 })
 
 /**

@@ -1,6 +1,6 @@
 /** The offset ranges that `verify` compares, and the context of one flow's comparison. */
 import type { Effect } from "effect"
-import type { PartitionRange } from "../../kafka/group/fetch/rangeReader.ts"
+import type { PartitionRange, RangeReadOptions } from "../../kafka/group/fetch/rangeReader.ts"
 import { keptBelow, type Replay } from "../../flow/commands/replays.ts"
 import type { Run } from "../../offsets/run.ts"
 import type { Runs } from "../../offsets/runs.ts"
@@ -16,7 +16,6 @@ import type { WireError } from "../../kafka/wire/errors.ts"
 import type { MapIds } from "../../schemas/idCheck.ts"
 import type { DeadLetterIndex } from "./deadLetterIndex.ts"
 import type { HashOptions } from "./digest.ts"
-import type { ComparedCluster } from "./smallFetches.ts"
 
 export interface LogRange extends PartitionRange {
   /** The partition's leader epoch when the comparison started. */
@@ -167,8 +166,8 @@ export interface MappedCopies {
 }
 
 export interface Comparison {
-  readonly source: ComparedCluster
-  readonly target: ComparedCluster
+  readonly source: RangeReadOptions
+  readonly target: RangeReadOptions
   /** Returns null if the target has no such partition. */
   readonly findTarget: (topic: string, partition: number) => Effect.Effect<TargetRange | null, WireError>
   /** The current end offset of a source partition, which may have grown since the comparison started. */

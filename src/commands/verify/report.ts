@@ -97,6 +97,8 @@ export interface VerifiedPartition extends StartCounts {
   readonly notes: ReadonlyArray<string>
   /** Why the partition could not be compared, or null if it was. */
   readonly problem: string | null
+  /** Present if the problem itself shows that the copy lacks records. Any other leaves that unknown. */
+  readonly isDamaged?: true
 }
 
 export interface VerifiedFlow {

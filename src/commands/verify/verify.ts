@@ -5,7 +5,7 @@
  * Start at `verifyFlow`. It selects the topics, plans their offset ranges (plan.ts), compares each partition (compare.ts), and stores
  * what spares a later comparison, such as the verified prefixes: how far each partition is known to be equal (incremental.ts).
  */
-import { Deferred, Effect, type Scope, Semaphore } from "effect"
+import { Deferred, Effect, type Scope } from "effect"
 import { readCallSettings } from "../../config/transforms.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
 import { listTopics, pluralize } from "../../util/plural.ts"
@@ -24,8 +24,8 @@ import type { ConnectedFlow } from "../../topics/connectedFlow.ts"
 import type { MirroredTopic } from "../../topics/selectTopics.ts"
 import { loopsBack } from "../../topics/topology.ts"
 import { reportUnknownTopics } from "../../guards/unknownTopics.ts"
-import { openPrefixes, type Prefixes, type Schedule } from "./incremental.ts"
-import { makeSmallFetch } from "./smallFetches.ts"
+import { openPrefixes, type Prefixes } from "./incremental.ts"
+import { planFetches } from "./smallFetches.ts"
 import { MAX_KEYS } from "../../util/keyTable.ts"
 import { compareGroup } from "./compare.ts"
 import type { VerifyOptions } from "./options.ts"
@@ -86,9 +86,8 @@ const loadDeadLetters = (
     }))
   })
 
-/** Partitions that are compared at the same time. One that has more than a few offsets to read counts as `LARGE` of them. */
+/** Partitions that are compared at the same time. Only a few of them may read much (smallFetches.ts). */
 const CONCURRENCY = 32
-const LARGE = 8
 const MAX_CANDIDATES = 200_000
 const FETCH_BYTES = 4 * 1024 * 1024
 
@@ -278,8 +277,7 @@ const openComparison = Effect.fnUntraced(
     const { allTopics, clusters, config, flow, options, topics } = selection
     const makeReading = (side: "source" | "target", committed: boolean) => {
       const connection = { cluster: clusters[side], purpose: `verify-${side}-${flow.name}` }
-      const fetchSmall = makeSmallFetch(connection)
-      return { ...connection, committed, maxBytes: FETCH_BYTES, onProgress: () => {}, fetchSmall }
+      return { ...connection, committed, maxBytes: FETCH_BYTES, onProgress: () => {} }
     }
     const target = makeReading("target", true)
     const sourceIds = new Map(allTopics.map((topic) => [topic.source, topic.sourceId]))
@@ -312,12 +310,11 @@ const openComparison = Effect.fnUntraced(
 /** An error fails only its own partitions. Once the comparison is superseded, no further partition begins. */
 const comparePartitions = (run: Run, plan: Plan, comparison: Comparison, prefixes: Prefixes | null) => {
   const { options, progress, superseded } = run
-  const permits = Semaphore.makeUnsafe(CONCURRENCY)
-  const schedule: Schedule = (isSmall, work) => permits.withPermits(isSmall ? 1 : LARGE)(work)
+  const openFetches = planFetches(comparison.source, comparison.target)
   const compare = Effect.fnUntraced(function*(comparison: Comparison, group: MergedSources) {
     const reports = prefixes === null
-      ? (yield* schedule(false, compareGroup(comparison, group))).map(({ report }) => report)
-      : yield* prefixes.compare(comparison, group, schedule)
+      ? (yield* compareGroup(comparison, group)).map(({ report }) => report)
+      : yield* prefixes.compare(comparison, group)
     if (options.from !== null || options.to !== null) return reports
     return yield* Effect.forEach(reports, (report) => addStarts(comparison, group.sources, report))
   })
@@ -325,7 +322,13 @@ const comparePartitions = (run: Run, plan: Plan, comparison: Comparison, prefixe
   return Effect.forEach(plan.groups, (group) => {
     if (Deferred.isDoneUnsafe(superseded)) return Effect.succeed([])
     const { finish, tracked } = progress.track(comparison, group)
-    return restartIfOvertaken(compare, tracked, group).pipe(
+    return openFetches.pipe(
+      Effect.flatMap((fetches) => {
+        const source = { ...tracked.source, fetch: fetches.source }
+        const target = { ...tracked.target, fetch: fetches.target }
+        return restartIfOvertaken(compare, { ...tracked, source, target }, group)
+      }),
+      Effect.scoped,
       Effect.catch((error) => Effect.succeed(failGroup(group, error.message))),
       Effect.tap(() => Effect.sync(finish))
     )

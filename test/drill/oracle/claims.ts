@@ -76,17 +76,19 @@ const wasFoundEarlier = ({ command, direction, name, world }: Claim, code: Findi
       )
   )
 
+const hasDifferences = (oracle: Oracle): boolean =>
+  (oracle.incidents.size > 0 || oracle.wasSourceCompacted || !oracle.isExactlyOnce) &&
+  listContents(oracle.sources) !== listContents(oracle.targets)
+
 /** Whether a topic bears a finding out. For a finding about a group or flow, one of its topics must. */
 const EVIDENCE: Partial<Record<FindingCode, (oracle: Oracle, claim: Claim) => boolean>> = {
   "producers-active": ({ sources }) => sources.some(({ end, next }) => next < end),
   "consumers-active": ({ route }, claim) => hasMember(claim, route.source),
   "backlog": isStopped,
   "records-past-cut": ({ isSettled, states }) => states.includes("promoted") && !isSettled,
-  "differences": (oracle, { message }) =>
-    message.includes("a replay of the partition has not started")
-      ? oracle.mayAwaitReplay
-      : (oracle.incidents.size > 0 || oracle.wasSourceCompacted || !oracle.isExactlyOnce) &&
-        listContents(oracle.sources) !== listContents(oracle.targets),
+  "differences": hasDifferences,
+  "not-compared": (oracle, { message }) =>
+    message.includes("a replay of the partition has not started") ? oracle.mayAwaitReplay : hasDifferences(oracle),
   "copies-deleted": (oracle) =>
     oracle.had("target-expired") && (lacksRecords(oracle) || oracle.had("replay") || !oracle.isExactlyOnce),
   "copy-starts-later": (oracle) => lacksRecords(oracle) || oracle.had("target-expired", "target-deleted"),

@@ -85,5 +85,5 @@ export const judgeTopic = (oracle: Oracle, command: Invocation): void => {
   }
   expect(command.lists(route), "that it left out", "topic-not-reversed")
   expect(targets.length >= sources.length, "that lacks partitions", "partitions-differ")
-  expect(oracle.missing.every(({ copies }) => copies > 0), "that lacks records", "differences")
+  expect(oracle.missing.every(({ copies }) => copies > 0), "that lacks records", "differences", "not-compared")
 }

@@ -2,7 +2,6 @@
 import { assert, describe } from "@effect/vitest"
 import { Effect } from "effect"
 import { inStep, openStepDetail, showProgress } from "../../../src/commands/progress.ts"
-import { SMALL_RANGE } from "../../../src/commands/verify/smallFetches.ts"
 import { itVirtual } from "../../kit/virtualTime.ts"
 import { makeOperatedWorld, runWords } from "./lifecycle/operator.ts"
 
@@ -46,8 +45,8 @@ describe("the progress of a command", () => {
       Effect.gen(function*() {
         const { append, catchUp, east, toWords } = yield* makeOperatedWorld()
         east.createTopic("clicks", { partitions: 11 })
-        // Smaller ranges would share one Fetch, and end before any progress is shown.
-        const values = Array.from({ length: SMALL_RANGE + 1 }, (_, n) => `v${n}`)
+        // Smaller records would share one Fetch, and end before any progress is shown.
+        const values = ["v".repeat(200_000)]
         const write = Effect.suspend(() => {
           for (let partition = 0; partition < 11; partition++) append("clicks", partition, ...values)
           return catchUp

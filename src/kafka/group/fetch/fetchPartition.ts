@@ -96,3 +96,12 @@ export const fetchPartition = Effect.fnUntraced(function*(
   if (fetched.next <= offset && offset < fetched.end) yield* confirmCompacted(options.cluster, at, offset)
   return fetched
 })
+
+export type FetchRetrying = (
+  options: PartitionFetch,
+  at: IdentifiedPartition,
+  offset: number
+) => Effect.Effect<PartitionFetchResult, WireError>
+
+export const fetchRetrying: FetchRetrying = (options, at, offset) =>
+  options.cluster.retrying(fetchPartition(options, at, offset), { topic: at.topic })

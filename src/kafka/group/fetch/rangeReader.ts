@@ -4,7 +4,7 @@
  */
 import { Effect, type Scope, Semaphore } from "effect"
 import { tryDecode } from "../../admin/internalTopic.ts"
-import { fetchPartition, type IdentifiedPartition } from "./fetchPartition.ts"
+import { type FetchRetrying, fetchRetrying, type IdentifiedPartition, type PartitionFetch } from "./fetchPartition.ts"
 import { iterateRecords, type Rec } from "../../wire/batch/records.ts"
 import type { Cluster } from "../../wire/cluster.ts"
 import type { WireError } from "../../wire/errors.ts"
@@ -34,7 +34,12 @@ export interface RangeReadOptions {
   readonly maxBytes: number
   /** Reports progress as a count of offsets just read. */
   readonly onProgress: (offsets: number) => void
+  /** Lets a caller that reads many ranges at once schedule their fetches. */
+  readonly fetch?: FetchRetrying
 }
+
+export const fetchInRange = (options: RangeReadOptions & PartitionFetch, range: PartitionRange, offset: number) =>
+  (options.fetch ?? fetchRetrying)(options, range, offset)
 
 /** Returns false to stop reading. Returns a promise only if a transform is asynchronous. */
 export type OnRecords = (records: ReadonlyArray<Rec>) => boolean | Promise<boolean>
@@ -117,7 +122,7 @@ export const readRange = Effect.fnUntraced(function*(
   while (offset < range.to) {
     const maxBytes = Math.min(reading.maxBytes, fetchBytesOf(memory))
     const options = { ...reading, readCommitted: reading.committed, line, maxBytes }
-    const fetched = yield* reading.cluster.retrying(fetchPartition(options, range, offset), { topic: range.topic })
+    const fetched = yield* fetchInRange(options, range, offset)
     const next = fetched.next > offset ? fetched.next : fetched.end
     // The range extends past the last stable offset. Fetch again until that advances.
     if (next <= offset) continue
