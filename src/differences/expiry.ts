@@ -3,7 +3,7 @@
  *
  * A lookup by timestamp usually answers that. But the broker also answers with a transaction marker, and a backlog's copies lie
  * between markers that are much newer than they are. So if the answer falls among the offsets in question, this fetches the batches
- * there, in the middle and at the end.
+ * there, in the middle and at the end. If those are all older, it reads the batches in between, as far as the query allows.
  */
 import { Clock, Context, Effect } from "effect"
 import { listReachableOffsetsAtTime } from "../kafka/admin/listOffsets.ts"
@@ -22,6 +22,8 @@ export interface ExpiryQuery {
   readonly limit: AgeLimit
   /** The offset after the last record in question. */
   readonly end: number
+  /** How many bytes may be read to replace a sample by a proof. Default: none. */
+  readonly scanBytes?: number
 }
 
 /** How far a broker's clock may be ahead of this process's. */
@@ -31,6 +33,7 @@ const RECHECK_MS = 600_000
 /** An answer that no check has needed for this long is forgotten. */
 const UNUSED_MS = 600_000
 const FETCH_BYTES = 16 * 1024
+const SCAN_FETCH_BYTES = 1024 * 1024
 const CONCURRENCY = 8
 
 /** The broker's answer if every record is older, or has no timestamp. */
@@ -39,7 +42,8 @@ const NOT_FOUND = -1
 const toCutoffMs = (limit: AgeLimit, nowMs: number): number =>
   ("retentionMs" in limit ? nowMs - limit.retentionMs : limit.olderThanMs) + CLOCK_SKEW_MS
 
-const keyOf = ({ at, end, limit }: ExpiryQuery): string => JSON.stringify([at.topicId, partitionNameOf(at), end, limit])
+const keyOf = ({ at, end, limit, scanBytes }: ExpiryQuery): string =>
+  JSON.stringify([at.topicId, partitionNameOf(at), end, limit, scanBytes])
 
 /** Sends one request to each leader. */
 const lookUp = Effect.fnUntraced(function*(cluster: Cluster, queries: ReadonlyArray<ExpiryQuery>, timeMs: number) {
@@ -51,12 +55,14 @@ const lookUp = Effect.fnUntraced(function*(cluster: Cluster, queries: ReadonlyAr
 })
 
 /** The committed batches from `offset` on, without markers, and the offset up to which they were read. */
-const fetchBatches = Effect.fnUntraced(function*(cluster: Cluster, { at, end }: ExpiryQuery, offset: number) {
-  const { leader } = yield* cluster.leader(at.topic, at.partition)
-  const reading = { cluster, purpose: "own-records", readCommitted: true, maxBytes: FETCH_BYTES, maxWaitMs: 0 }
-  const { batches, next } = yield* fetchAt(reading, leader, at, offset)
-  return { batches: batches.filter(({ baseOffset }) => baseOffset < end), next }
-})
+const fetchBatches = Effect.fnUntraced(
+  function*(cluster: Cluster, { at, end }: ExpiryQuery, offset: number, maxBytes = FETCH_BYTES) {
+    const { leader } = yield* cluster.leader(at.topic, at.partition)
+    const reading = { cluster, purpose: "own-records", readCommitted: true, maxBytes, maxWaitMs: 0 }
+    const { batches, bytes, next } = yield* fetchAt(reading, leader, at, offset)
+    return { batches: batches.filter(({ baseOffset }) => baseOffset < end), bytes, next }
+  }
+)
 
 /** Like `fetchBatches`, but goes on past a response that has only a marker. */
 const fetchFrom = Effect.fnUntraced(function*(cluster: Cluster, query: ExpiryQuery, offset: number) {
@@ -102,7 +108,18 @@ const examineRest = Effect.fnUntraced(function*(
   const middle = Math.floor((head.next + query.end) / 2)
   const samples = [...yield* fetchFrom(cluster, query, middle), ...yield* fetchLast(cluster, query, head.next)]
   if (samples.length === 0 || samples.some(isNewer)) return keepFrom(head.next, head.batches)
-  return { expiry: { end: head.next, rest: "sampled" }, seen: [...head.batches, ...samples] }
+  const seen = [...head.batches, ...samples]
+  let [next, budget] = [head.next, query.scanBytes ?? 0]
+  while (next < query.end && budget > 0) {
+    const read = yield* fetchBatches(cluster, query, next, SCAN_FETCH_BYTES)
+    seen.push(...read.batches.filter(isAgeless).slice(0, 1))
+    const newer = read.batches.find(isNewer)
+    if (newer !== undefined) return keepFrom(Math.max(next, newer.baseOffset), seen)
+    if (read.next <= next) break
+    next = read.next
+    budget -= read.bytes
+  }
+  return next >= query.end ? keepFrom(query.end, seen) : { expiry: { end: next, rest: "sampled" }, seen }
 })
 
 /**

@@ -2,6 +2,7 @@
 import { Effect } from "effect"
 import type { FlowClusters } from "../flow/connect.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
+import { orIfDenied } from "../kafka/wire/denied.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { partitionNameOf, type TopicPartition } from "../kafka/wire/partitionName.ts"
 import { endOf, size } from "../util/offsetRanges.ts"
@@ -10,6 +11,7 @@ import { type AgeLimit, type ExpiryQuery, type FindExpiry, readExpiry } from "./
 import { type Expiry, judgeDifference, type Judgment } from "./judge.ts"
 import type { LogPair, Measurement } from "./measure.ts"
 import { listNewRaises, mayExplain, type NewRaise } from "./raises.ts"
+import { measureReadableBytes } from "./readableBytes.ts"
 import { compareWithLimit, type Retention } from "./retention.ts"
 import { type CopySizes, readCopySizes } from "./sizes.ts"
 
@@ -28,6 +30,10 @@ interface PairRaise {
   /** Absent once a sync has stored the raise, because that has compared the copy with the old size limit. */
   readonly pending?: NewRaise
 }
+
+/** After a failover, this may be read of every partition. A larger range keeps its sample, and so its warning. */
+const SCAN_BYTES = 1024 * 1024
+const CONCURRENCY = 4
 
 const ALL_EXPIRED: Expiry = { end: Number.MAX_SAFE_INTEGER, rest: "kept" }
 
@@ -55,7 +61,12 @@ const listRaises = (records: ControlRecords, pair: MeasuredPair, isSynced: boole
 /** The lookups that one pair needs, and how their answers and the copy's size in bytes become its judgment. */
 const planJudgment = (records: ControlRecords, pair: MeasuredPair, isSynced: boolean) => {
   const { copy, copyRetention, measured, source, sourceRetention } = pair
-  const ask = (limit: AgeLimit): ExpiryQuery => ({ at: source, limit, end: endOf(measured.onlyOnSource) })
+  const ask = (limit: AgeLimit): ExpiryQuery => ({
+    at: source,
+    limit,
+    end: endOf(measured.onlyOnSource),
+    scanBytes: SCAN_BYTES
+  })
   const present = { retentionMs: sourceRetention.ms }
   const onCopy = { at: copy, limit: present, end: endOf(measured.onlyOnCopy) }
   const shorter = copyRetention.ms < sourceRetention.ms ? { retentionMs: copyRetention.ms } : null
@@ -99,14 +110,20 @@ export const judgePairs = Effect.fnUntraced(function*<Pair extends MeasuredPair>
   const plans = pairs.map((pair) => ({ pair, ...planJudgment(records, pair, isSynced) }))
   const findOnSource = yield* readExpiry(source, plans.flatMap(({ onSource }) => onSource))
   const findOnCopy = yield* readExpiry(target, plans.map(({ onCopy }) => onCopy))
+  type Plan = typeof plans[number]
+  const judgeWith = ({ judge }: Plan, bytes: number | null) => judge(findOnSource, findOnCopy, bytes)
+  const isExcusedBy = (plan: Plan, bytes: number): boolean =>
+    size(judgeWith(plan, 0).onlyOnSource.lost) > size(judgeWith(plan, bytes).onlyOnSource.lost)
   // Only a copy whose size decides whether records are lost is measured.
-  const sized = plans.filter(({ judge }) => {
-    const countLost = (bytes: number) => size(judge(findOnSource, findOnCopy, bytes).onlyOnSource.lost)
-    return countLost(0) > countLost(Number.MAX_SAFE_INTEGER)
-  })
+  const sized = plans.filter((plan) => isExcusedBy(plan, Number.MAX_SAFE_INTEGER))
   const sizes = sized.length === 0 ? null : yield* readSizes(sized.map(({ pair }) => pair.copy))
-  return plans.map(({ judge, pair }) => {
-    const bytes = sizes?.get(partitionNameOf(pair.copy))
-    return { ...pair, judged: judge(findOnSource, findOnCopy, bytes === undefined ? 0 : bytes) }
-  })
+  const measure = (plan: Plan): Effect.Effect<number | null, WireError> => {
+    const { copy } = plan.pair
+    const onDisk = sizes?.get(partitionNameOf(copy))
+    if (onDisk === null) return Effect.succeed(null)
+    if (onDisk === undefined || !isExcusedBy(plan, onDisk)) return Effect.succeed(0)
+    return orIfDenied(measureReadableBytes(target, copy, onDisk), null)
+  }
+  const judge = (plan: Plan) => Effect.map(measure(plan), (bytes) => ({ ...plan.pair, judged: judgeWith(plan, bytes) }))
+  return yield* Effect.forEach(plans, judge, { concurrency: CONCURRENCY })
 })

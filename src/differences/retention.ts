@@ -24,7 +24,7 @@ export type Fill = "full" | "below" | "unknown"
 
 /**
  * The broker deletes a segment only if the rest still fills retention.bytes, so the limit has deleted nothing of a smaller log. The
- * offsets matter even if the size is known, because that includes what DeleteRecords has removed inside the first segment.
+ * size must leave out what DeleteRecords has removed inside the first segment (readableBytes.ts).
  */
 export const compareWithLimit = ({ bytes, offsets }: LogExtent, limit: SizeLimit): Fill => {
   if (offsets < limit.minOffsets) return "below"

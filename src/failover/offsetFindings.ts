@@ -141,7 +141,7 @@ const describeExcuse = ({ source, target }: ResolvedFlow, excuse: GroupExcuse): 
   ({
     deletedAsPrimary: `that "${target}" had deleted while it was the primary`,
     overtaken: `that "${target}" lacks. "${source}" has deleted some of its unread records too`,
-    sampled: `that "${target}" lacks. Their samples are past the retention on "${source}" too`
+    unused: `that "${target}" lacks. It has not run since it was moved to "${source}"`
   })[excuse]
 
 const findExcused: OffsetRule = ({ flow }, group, offsets) => {

@@ -113,7 +113,7 @@ const assessOffset = Effect.fnUntraced(function*(
   snapshot: TranslationSnapshot,
   topic: MirroredTopic | undefined,
   row: GroupOffset,
-  hasMoved: boolean
+  { hasHadMembers, hasMoved }: Pick<MissedOffsets, "hasHadMembers" | "hasMoved">
 ): Effect.fn.Return<{ readonly offset: AssessedOffset; readonly missed: MissedOffsets | null }> {
   const { ahead, targetCommitted, targetPosition } = row
   yield* yieldAfterSlice
@@ -133,7 +133,7 @@ const assessOffset = Effect.fnUntraced(function*(
     : undefined
   return {
     offset: { ...row, ...NONE_MISSED, readAgain, isMirrored, deletedUnread },
-    missed: missed.length === 0 ? null : { request, offsets: missed, hasMoved }
+    missed: missed.length === 0 ? null : { request, offsets: missed, hasMoved, hasHadMembers }
   }
 })
 
@@ -165,10 +165,12 @@ export const makeGroupPass = (opened: OpenFlow): RunGroupPass =>
     const byName = new Map(selected.map((topic) => [topic.source, topic]))
     const { hasMoved } = readCommands(snapshot.records)
     const running = new Set(listing.groups.filter(({ empty }) => empty !== true).map(({ id }) => id))
+    const unjoined = new Set(listing.groups.filter(({ protocolType }) => protocolType === "").map(({ id }) => id))
     const assess = (found: GroupOffset) => {
       // The members of a share group finish their records in any order, so gaps are normal until they stop.
       const row = running.has(found.group) ? { ...found, finishedAgain: 0 } : found
-      return assessOffset(translator, snapshot, byName.get(row.topic), row, hasMoved(as ?? row.group, row.topic))
+      const history = { hasMoved: hasMoved(as ?? row.group, row.topic), hasHadMembers: !unjoined.has(row.group) }
+      return assessOffset(translator, snapshot, byName.get(row.topic), row, history)
     }
     const assessed = yield* Effect.forEach(rows, assess, { concurrency: CONCURRENCY })
     const judgedFlow = { ...clusters, records: snapshot.records, isSynced: flow.control.syncSettings }

@@ -9,9 +9,10 @@ import { type JudgedFlow, judgePairs } from "../differences/observe.ts"
 import { readSeenRetention } from "../differences/raises.ts"
 import { readRetentions, type Retention, UNLIMITED } from "../differences/retention.ts"
 import type { ResumeRequest } from "../offsets/bounds.ts"
-import { findSourceStart, toSourcePartition, type TranslationSnapshot } from "../offsets/snapshot.ts"
+import { toSourcePartition, type TranslationSnapshot } from "../offsets/snapshot.ts"
 import type { Translator } from "../offsets/translator.ts"
 import { EMPTY, endOf, intersect, type RangeSet, subtract } from "../util/offsetRanges.ts"
+import { findAbandonment } from "./abandonedOffsets.ts"
 import { listUncomparedChanges } from "./changedCopies.ts"
 
 export interface MissedOffsets {
@@ -19,14 +20,15 @@ export interface MissedOffsets {
   readonly offsets: RangeSet
   /** The group reads the target, so its position on the source is out of date. */
   readonly hasMoved: boolean
+  /** On the source. */
+  readonly hasHadMembers: boolean
 }
 
 /**
  * - deletedAsPrimary: the target had deleted the records while it was the primary.
- * - overtaken: the source has deleted unread records of the group too, and the topic's own judgment excuses the missing ones.
- * - sampled: markers hide the age of the records, but all their samples are older than the source's retention.
+ * - overtaken, unused: the group is abandoned (abandonedOffsets.ts), and the topic's own judgment excuses the missing records.
  */
-const GROUP_EXCUSES = ["deletedAsPrimary", "overtaken", "sampled"] as const
+const GROUP_EXCUSES = ["deletedAsPrimary", "overtaken", "unused"] as const
 
 export type GroupExcuse = typeof GROUP_EXCUSES[number]
 
@@ -44,33 +46,41 @@ export interface MissedRecords {
 export const NONE_MISSED: MissedRecords = { missesRecords: false, missedRecords: 0 }
 
 const CONCURRENCY = 8
+/** A sample proves nothing about a group's records, so this much is read where markers hide their age. */
+const SCAN_BYTES = 64 * 1024 * 1024
 
 type FindRetention = (topic: string) => Retention | null
 
-/** For each group whose offset is below the source's log start offset: the missed offsets that the topic's own judgment excuses. */
-const judgeOvertaken = Effect.fnUntraced(function*(
+/** For each abandoned group: the missed offsets that the topic's own judgment excuses. */
+const judgeAbandoned = Effect.fnUntraced(function*(
   flow: JudgedFlow,
+  translator: Translator,
   snapshot: TranslationSnapshot,
   all: ReadonlyArray<MissedOffsets>,
   findOnSource: FindRetention,
   findOnTarget: FindRetention
 ) {
   const changed = new Set(listUncomparedChanges(flow.records).map(({ topic }) => topic))
-  const pairs = all.flatMap(({ hasMoved, offsets, request }) => {
-    const { position, target, topic } = request
-    const isOvertaken = !hasMoved && position < (findSourceStart(snapshot, request) ?? 0)
-    const pair = isOvertaken ? measureInSnapshot(snapshot, request, target) : null
-    if (pair === null) return []
+  const measure = Effect.fnUntraced(function*(missed: MissedOffsets) {
+    const { hasMoved, offsets, request } = missed
+    const { target, topic } = request
+    const excuse = hasMoved ? null : yield* findAbandonment(flow.source, translator, snapshot, missed)
+    const pair = excuse === null ? null : measureInSnapshot(snapshot, request, target)
+    if (excuse === null || pair === null) return []
     return [{
       ...pair,
+      excuse,
       request,
       measured: { ...pair.measured, onlyOnSource: offsets, onlyOnCopy: EMPTY },
       sourceRetention: findOnSource(topic.source) ?? UNLIMITED,
       copyRetention: changed.has(topic.source) ? UNLIMITED : findOnTarget(target.topic) ?? UNLIMITED
     }]
   })
-  const judged = yield* judgePairs(flow, pairs)
-  return new Map(judged.map((one) => [one.request, subtract(one.measured.onlyOnSource, one.judged.onlyOnSource.lost)]))
+  const pairs = (yield* Effect.forEach(all, measure, { concurrency: CONCURRENCY })).flat()
+  return new Map((yield* judgePairs(flow, pairs)).map(({ excuse, judged, measured, request }) => [
+    request,
+    { [excuse]: subtract(measured.onlyOnSource, judged.onlyOnSource.lost) }
+  ]))
 })
 
 /**
@@ -91,10 +101,11 @@ export const judgeMissed = Effect.fnUntraced(function*(
   const toQuery = ({ offsets, request }: MissedOffsets): ExpiryQuery => ({
     at: toSourcePartition(request),
     limit: { retentionMs: retentionOf(request).ms },
-    end: endOf(offsets)
+    end: endOf(offsets),
+    scanBytes: SCAN_BYTES
   })
   const findExpiry = yield* readExpiry(source, all.map(toQuery))
-  const overtaken = yield* judgeOvertaken(flow, snapshot, all, findOnSource, findOnTarget)
+  const abandoned = yield* judgeAbandoned(flow, translator, snapshot, all, findOnSource, findOnTarget)
   const { may } = readCommands(records)
   const keepsAsMuch = (request: ResumeRequest): boolean => {
     const onTarget = findOnTarget(request.target.topic)
@@ -105,15 +116,16 @@ export const judgeMissed = Effect.fnUntraced(function*(
       .some(({ bytes, ms }) => onTarget.ms >= ms && onTarget.bytes >= bytes)
   }
   const judge = Effect.fnUntraced(function*(missed: MissedOffsets) {
-    const { hasMoved, offsets, request } = missed
+    const { offsets, request } = missed
     const deletedEarlier = keepsAsMuch(request) ? yield* translator.listDeletedAsPrimary(snapshot, request) : []
     const onSource = findExpiry(toQuery(missed))
     const { beforeReversal, expired } =
       judgeDifference({ onlyOnSource: offsets }, { onSource, deletedEarlier }).onlyOnSource
     const covered: Readonly<Record<GroupExcuse, RangeSet>> = {
       deletedAsPrimary: beforeReversal,
-      overtaken: overtaken.get(request) ?? EMPTY,
-      sampled: onSource.rest === "sampled" && !hasMoved ? offsets : EMPTY
+      overtaken: EMPTY,
+      unused: EMPTY,
+      ...abandoned.get(request)
     }
     let rest = subtract(offsets, expired)
     const excused = []

@@ -9,9 +9,11 @@ import { describeTopicConfigs, valuesOf } from "../kafka/admin/describeConfigs.t
 import { findTopics } from "../kafka/admin/findTopics.ts"
 import { listReachableHighWatermarks, listReachableStartOffsets, toTopicLogs } from "../kafka/admin/listOffsets.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
+import { orIfDenied } from "../kafka/wire/denied.ts"
 import { partitionNames } from "../kafka/wire/partitionName.ts"
 import { RaisedRetentionRecord, SeenRetentionRecord } from "../differences/controlRecords.ts"
 import { boundRaise, type CopyBounds, isInEffect, listNewRaises } from "../differences/raises.ts"
+import { measureReadableBytes } from "../differences/readableBytes.ts"
 import { type Retention, RETENTION_CONFIGS, toRetention, UNLIMITED } from "../differences/retention.ts"
 import { readCopySizes } from "../differences/sizes.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
@@ -48,13 +50,19 @@ const readCopyBounds = Effect.fnUntraced(
       if (!names.every((one) => starts.has(one) && ends.has(one))) continue
       const logs = sized.has(name) ? partitions.map(({ partition }) => ({ topic: name, partition })) : []
       const sizes = yield* readCopySizes(target, logs)
+      const extents = yield* Effect.forEach(
+        names,
+        Effect.fnUntraced(function*(one, partition) {
+          const [start, onDisk] = [starts.get(one) ?? 0, sizes.get(one) ?? null]
+          const log = { topic: name, topicId: id, partition, start }
+          const bytes = onDisk === null ? null : yield* orIfDenied(measureReadableBytes(target, log, onDisk), null)
+          return { offsets: (ends.get(one) ?? 0) - start, bytes }
+        })
+      )
       bounds.set(name, {
         id,
         starts: names.map((one) => starts.get(one) ?? 0),
-        extents: names.map((one) => ({
-          offsets: (ends.get(one) ?? 0) - (starts.get(one) ?? 0),
-          bytes: sizes.get(one) ?? null
-        }))
+        extents
       })
     }
     return bounds

@@ -11,7 +11,7 @@ export const GROUP_FINDINGS = {
     summarize: ({ subjects }) => [`the consumers of ${subjects} are still running`],
     isOnlyInCommands: true,
     about:
-      "A group has members on the old primary, or still commits there, so its offsets are not final. Stop its consumers, or use `promote --wait`."
+      "A group has members on the old primary, or still commits there, so its offsets are not final. Stop its consumers, or use `promote --wait`. Consumers that assign their own partitions are no members, so `--wait` takes them for stopped only once they have read every record, or have committed nothing for 75 seconds. If they commit more rarely than that, stop them before you run the command."
   },
   "groups-left-behind": {
     ...APPLICATION,
@@ -185,7 +185,7 @@ export const GROUP_FINDINGS = {
     headline: ({ groups, target }) => `"${target}" lacks unread records of ${groups}`,
     remedy: "Let the group read them on the primary first",
     about:
-      "A group has not read records that the target lacks, either because they are older than the offset at which the flow started, or because the target has deleted them. Let the group read them on the source first or, if it is abandoned, delete it there. An abandoned group can also stop a failback, until the new primary deletes another segment. Records that are older than the source's `retention.ms` do not count."
+      "A group has not read records that the target lacks, either because they are older than the offset at which the flow started, or because the target has deleted them. Let the group read them on the source first or, if it is abandoned, delete it there. Records that are older than the source's `retention.ms` do not count."
   },
   "unread-deleted": {
     ...APPLICATION,
@@ -194,7 +194,7 @@ export const GROUP_FINDINGS = {
     clearedBy: "reading",
     isChosen: true,
     about:
-      "A group has not read old records that the target lacks, and one of three facts makes that a warning instead of `unread-records`. The group's offset is below the source's log start offset, as that of an abandoned group is, and the topic only has `copy-starts-later` for those records. Or transaction markers hide their age, and all their samples are older than the source's `retention.ms`. Or, in a failback, the target had deleted them while it was the primary, and keeps records as long as the source does. A raised retention counts from the next config sync, or at once if the topic is paused. If the application needs the records, let the group read them on the source first. `promote --wait` warns before it waits for the clients."
+      "A group has not read old records that the target lacks, and one of three facts makes that a warning instead of `unread-records`. The source has deleted some of the group's unread records too, as happens to an abandoned group. Or an earlier move has put the group at the start of the source's log, and it has not run there. In both cases, the topic must have only `copy-starts-later` for the missing records. Or, in a failback, the target had deleted them while it was the primary, and keeps records as long as the source does. A raised retention counts from the next config sync, or at once if the topic is paused. If the application needs the records, let the group read them on the source first. `promote --wait` warns before it waits for the clients."
   },
   "unread-expired": {
     ...APPLICATION,

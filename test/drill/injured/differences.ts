@@ -20,6 +20,8 @@ export type DifferenceKind =
   | "foreign records"
   | "other keys"
   | "a group that skips records"
+  /** It has never been moved, and the primary has deleted none of its unread records, so nothing shows that it is abandoned. */
+  | "a sound group that skips records"
   | "a group that reads further records"
   | "an application that is locked out"
 
@@ -54,7 +56,9 @@ const isStray = ({ value }: Rec): boolean => value?.equals(STRAY) === true
 
 const isAtSizeLimit = (site: HealthySite, at: TopicPartition): boolean => {
   const limit = Number(site.readConfig("standby", at.topic, "retention.bytes"))
-  return limit >= 0 && readLog(site, "standby", at).length > 0 && measureLog(site.log("standby", at)) >= limit
+  if (limit < 0 || readLog(site, "standby", at).length === 0) return false
+  const log = site.log("standby", at)
+  return measureLog(log) - log.deletedBytes >= limit
 }
 
 /**
@@ -128,6 +132,13 @@ const listGroups = (site: HealthySite): ReadonlyArray<readonly [Group, ReadonlyA
   )
 ]
 
+const isSound = (site: HealthySite, at: TopicPartition, position: number): boolean =>
+  site.primary === "east" &&
+  !site.records.values().some(({ deletedOn, original, partition, side, topic }) =>
+    side !== "east" ||
+    (topic === at.topic && partition === at.partition && original.offset >= position && deletedOn.has("primary"))
+  )
+
 /** Call it once the groups have moved. A group without an offset in a partition is a new consumer there. */
 export const compareGroups = Effect.fnUntraced(function*(site: HealthySite) {
   const found: Array<Difference> = []
@@ -148,7 +159,9 @@ export const compareGroups = Effect.fnUntraced(function*(site: HealthySite) {
           found.push({ kind, subject: group.name, detail: describeRecord(record) })
         }
       }
-      add("a group that skips records", before.difference(after))
+      const skipped = before.difference(after)
+      const isHarmed = skipped.size > 0 && isSound(site, at, position.offset)
+      add(isHarmed ? "a sound group that skips records" : "a group that skips records", skipped)
       add("a group that reads further records", after.difference(before))
     }
   }

@@ -41,11 +41,16 @@ const limitSize: DrawHarm = ({ dice }, topic) => {
     ...Array.from({ length: 5 }, () => ({ do: "traffic" } as const)),
     ...dice.chance(0.4) ? [{ do: "abandonGroup", topic } as const] : [],
     { do: "converge" },
-    ...roles.map((on) => ({ do: "reachLimit", topic, on, batchesPerSegment: dice.int(1, 4) } as const))
+    ...roles.map((on) => ({ do: "reachLimit", topic, on, batchesPerSegment: dice.pick([1, 2, 3, 4, 8]) } as const))
   ]
 }
 
 const emptyBoth: DrawHarm = (_, topic) => [{ do: "converge" }, { do: "emptyBoth", topic }]
+
+/** A group that has missed nothing on the primary, although its offset is below the log start offset. */
+const pauseReader: DrawHarm = (_, topic) => [{ do: "converge" }, { do: "readAndPurge", topic }]
+
+const loadMixed: DrawHarm = (drawing, topic) => [...emptyBoth(drawing, topic), { do: "loadMixed", topic }]
 
 const purgeCompacted: DrawHarm = ({ dice }) => {
   const topic = "settings"
@@ -79,7 +84,13 @@ const HARMS: ReadonlyArray<DrawHarm> = [
 ]
 
 /** An act, and the harm that is most likely to hide behind it. */
-const PAIRS = [[limitSize, deleteCopies], [emptyBoth, stray]] as const
+const PAIRS = [
+  [limitSize, deleteCopies],
+  [limitSize, deleteCopies],
+  [emptyBoth, stray],
+  [pauseReader, limitSize],
+  [loadMixed, deleteCopies]
+] as const
 
 /** One cluster keeps an hour, and the other a month. A night later, the first has deleted its old records. */
 const pinRetentions: DrawHarm = ({ dice }, topic) => {
@@ -122,7 +133,7 @@ const drawSteps = (drawing: Drawing): Steps => {
     return [...before, ...pinRetentions(drawing, topic), ...move, ...reader, drawInspection(dice, false)]
   }
   const mayCompact = keepsOrder(scene) && scene.settings["offsets"] !== "equal"
-  const [pairedAct, pairedHarm] = !isCompacted && dice.chance(0.4) ? dice.pick(PAIRS) : []
+  const [pairedAct, pairedHarm] = !isCompacted && dice.chance(0.5) ? dice.pick(PAIRS) : []
   const act = pairedAct?.(drawing, topic) ?? (dice.chance(0.65) ? drawAct(drawing, topic) : [])
   const anyHarm = mayCompact && dice.chance(0.15) ? purgeCompacted : dice.pick(HARMS)
   const harm = (pairedHarm !== undefined && dice.chance(0.7) ? pairedHarm : anyHarm)(drawing, topic)

@@ -11,7 +11,7 @@ import { changeLogs } from "../healthy/logChanges.ts"
 import { expect } from "../healthy/monitor.ts"
 import { judgeNewCopies, lacksCopy, listUnmirrored, readCommitted } from "../healthy/records.ts"
 import type { HealthySite } from "../healthy/site.ts"
-import type { Role } from "../healthy/steps.ts"
+import { DAY_MS, type Role } from "../healthy/steps.ts"
 import { deleteBelow } from "../healthy/storage.ts"
 import { createTopic, GROUPS, setRetention, write } from "../healthy/teams.ts"
 import { editFile } from "./advice.ts"
@@ -64,6 +64,13 @@ const loadOld = Effect.fnUntraced(function*(site: HealthySite, { ageMs, topic }:
   changeLogs(site, "expire", "standby", topic)
 })
 
+/** The recent ones are neither in the first response of a fetch nor in the middle, so no sample has them. */
+const loadMixed = Effect.fnUntraced(function*(site: HealthySite, topic: string) {
+  const [at] = site.listPartitions("primary", topic)
+  for (let batch = 0; batch < 200; batch++) write(site, at!, batch >= 70 && batch < 74 ? 0 : 8 * DAY_MS)
+  yield* awaitArrival(site)
+})
+
 const limitSize = Effect.fnUntraced(function*(site: HealthySite, { bytes, topic }: InjuredStepOf<"limitSize">) {
   yield* editFile(site, { "topic.settings.pinned": { ".*": ["retention\\.bytes"] } })
   for (const role of ["primary", "standby"] as const) {
@@ -111,6 +118,16 @@ const readHistory = Effect.fnUntraced(function*(site: HealthySite, topic: string
     const [first] = readCommitted(site.log("primary", at))
     if (first !== undefined) yield* site.clients[site.primary].commit(group, undefined, at, first.offset + 1)
   }
+})
+
+const readAndPurge = Effect.fnUntraced(function*(site: HealthySite, topic: string) {
+  const group: Group = { name: `weekly-${site.next()}`, kind: "consumer" }
+  site.abandonedGroups.set(group.name, topic)
+  for (const at of site.listPartitions("primary", topic)) {
+    const last = readCommitted(site.log("primary", at)).at(-1)
+    if (last !== undefined) yield* site.clients[site.primary].commit(group, undefined, at, last.offset + 1)
+  }
+  changeLogs(site, "purge", "primary", topic)
 })
 
 const resetOnStandby = Effect.fnUntraced(function*(site: HealthySite, { to, topic }: InjuredStepOf<"resetOnStandby">) {
@@ -166,6 +183,10 @@ export const doHarm = Effect.fnUntraced(function*(site: HealthySite, harm: Harm)
       return changeLogs(site, "compact", "standby", topic)
     case "loadOld":
       return yield* loadOld(site, harm)
+    case "loadMixed":
+      return yield* loadMixed(site, topic)
+    case "readAndPurge":
+      return yield* readAndPurge(site, topic)
     case "emptyCompacted":
       return yield* withConfigs(site, "primary", harm, { "cleanup.policy": "delete", "retention.ms": "1000" }, () => {
         // The oracle must know that the primary has given up on the records that it has now.

@@ -32,6 +32,7 @@ const CODES: Readonly<Record<DifferenceKind, ReadonlyArray<string>>> = {
   "foreign records": ["copy-has-duplicates", "differences", "records-on-standby"],
   "other keys": ["deleted-keys", "keys-not-compared", "copy-changed", "differences"],
   "a group that skips records": ["unread-records", "unread-deleted", "group-ahead", "group-not-movable"],
+  "a sound group that skips records": ["unread-records", "group-ahead", "group-not-movable"],
   "a group that reads further records": ["group-reads-deleted", "group-rereads", "group-ahead", "group-not-movable"],
   "an application that is locked out": [...Object.keys(ACCESS_FINDINGS), "not-checked"]
 }

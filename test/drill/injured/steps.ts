@@ -11,6 +11,8 @@ export type Harm =
   | { readonly do: "leaveCompacted"; readonly topic: string }
   /** The team loads records with old timestamps, and the standby applies its retention as soon as it has them. */
   | { readonly do: "loadOld"; readonly topic: string; readonly ageMs: number }
+  /** The team loads many records that are past the default retention, with a few recent ones among them. */
+  | { readonly do: "loadMixed"; readonly topic: string }
   /** The team empties a compacted topic with the policy "delete" and a retention of one second, and reverts both. */
   | { readonly do: "emptyCompacted"; readonly topic: string; readonly holdMs: number }
   /** The team gives the topic this retention.bytes on both clusters. The file pins it, so that the copy gets no floor. */
@@ -23,6 +25,8 @@ export type Harm =
   | { readonly do: "stray"; readonly topic: string }
   /** A new group begins to read the topic's history on the primary. */
   | { readonly do: "readHistory"; readonly topic: string }
+  /** A new group reads the topic to its last record, and stops. The primary then deletes all of the log, with its last marker. */
+  | { readonly do: "readAndPurge"; readonly topic: string }
   /** Someone changes the consumer group's offsets on the standby. */
   | { readonly do: "resetOnStandby"; readonly topic: string; readonly to: "earliest" | "latest" }
   /** The team sets a retention on one cluster. The file pins that config, so the other cluster keeps its own. */
@@ -56,12 +60,14 @@ const HARMS: Readonly<Record<Harm["do"], true>> = {
   compactCopy: true,
   leaveCompacted: true,
   loadOld: true,
+  loadMixed: true,
   emptyCompacted: true,
   limitSize: true,
   reachLimit: true,
   emptyBoth: true,
   stray: true,
   readHistory: true,
+  readAndPurge: true,
   resetOnStandby: true,
   pinRetention: true,
   denyMirror: true,

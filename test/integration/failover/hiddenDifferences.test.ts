@@ -4,7 +4,7 @@ import { join } from "node:path"
 import { afterAll, assert, beforeAll, it } from "vitest"
 import { parse } from "yaml"
 import type { JudgedFinding } from "../../../src/flow/findings/verdict.ts"
-import { alterTopic, createTopics, endOffsets, startOffsets, topicConfigs } from "../../kit/admin.ts"
+import { alterTopic, createTopics, deleteRecords, endOffsets, startOffsets, topicConfigs } from "../../kit/admin.ts"
 import { readTopics } from "../../kit/auditor.ts"
 import { runCli } from "../../kit/cli.ts"
 import { commitOffsets } from "../../kit/groups.ts"
@@ -141,4 +141,23 @@ it("stops a failback in which a new group would skip the history that the old pr
   const find = await run(1, "promote", "--to", "east")
   assert.deepInclude(find("unread-records"), { records: 400, subject: { kind: "group", name: "reporting" } })
   assert.strictEqual(find("copy-starts-later").records, 400)
+})
+
+it("excuses what a size limit has deleted, but not a deletion inside a segment that still fills the limit", async () => {
+  const limit = { "segment.bytes": `${1024 * 1024}`, "retention.bytes": "400000" }
+  await createTopics(east, [{ topic: "traces" }])
+  await createTopics(west, [{ topic: "traces", configs: limit }])
+  await startService("traces", { "topic.settings.pinned": { traces: ["retention\\.bytes", "segment\\.bytes"] } })
+  // The copy fills one segment and more than half of the next.
+  for (let n = 1; n <= 16; n++) {
+    await load(east, Array(100).fill({ topic: "traces", partition: 0, value: "x".repeat(1_000) }))
+    await waitFor("the copies", async () => (await endOffsets(west, "traces"))[0]! >= n * 100)
+  }
+  await waitFor("the size limit", async () => await startOf(west, "traces") > 0)
+  const excused = (await run(0, "promote", "--dry-run"))("copy-starts-later")
+  assert.strictEqual(excused.records, 1_600 - await countRecords(west, "traces"))
+
+  await deleteRecords(west, "traces", 0, (await endOffsets(west, "traces"))[0]! - 50)
+  const lost = (await run(1, "promote", "--dry-run"))("copies-deleted")
+  assert.strictEqual(lost.records, 1_600 - await countRecords(west, "traces"))
 })

@@ -4,6 +4,7 @@ import { Clock, Effect } from "effect"
 import { describeConfigs } from "../../../../src/kafka/wire/messages/describeConfigs.ts"
 import { describeLogDirs } from "../../../../src/kafka/wire/messages/describeLogDirs.ts"
 import { CLUSTER_AUTHORIZATION_FAILED } from "../../../../src/kafka/wire/protocol/errorCodes.ts"
+import { Client } from "../../../drill/client.ts"
 import { editResponses } from "../../../kit/embedded/intercept.ts"
 import { itVirtual } from "../../../kit/virtualTime.ts"
 import { listCodes, makeRecoveryWorld, watchVerdict, type World } from "./recoveryWorld.ts"
@@ -101,6 +102,18 @@ describe("copies that are missing in a topic with a size limit", () => {
       }))
     }))
 
+  itVirtual("are lost if they were deleted inside a segment that still fills the limit", () =>
+    Effect.gen(function*() {
+      const world = yield* makeWorld(FOUR_RECORDS)
+      const { run, west } = world
+      applyLimit(west, "g")
+      const awaitVerdict = yield* watchVerdict(world)
+      yield* awaitVerdict(true, ({ failover }) => findCode(failover, "copy-starts-later") !== undefined)
+      west.deleteRecords("logs", 0, offsetOf(west, "h"))
+      assert.include(findCode(yield* awaitVerdict(false), "copies-deleted"), { records: 7 })
+      assert.include((yield* run("promote", 1)).find("copies-deleted", "logs"), { records: 7 })
+    }))
+
   const UNKNOWN_SIZES = {
     "the mirror is denied": (west: Side) =>
       editResponses(west, describeLogDirs, () => ({ errorCode: CLUSTER_AUTHORIZATION_FAILED, results: [] })),
@@ -190,15 +203,75 @@ describe("a group that has not read records which only the source has", () => {
       assert.include(refused.find("unread-records", "audit"), { records: 5, outcome: "stops" })
     }))
 
-  itVirtual.each([8, 1])(
-    "in a failback, is a warning only if their samples have expired (%i days old)",
-    (days) =>
+  /** The group has read a committed transaction, which the source has deleted with all that precedes "a". */
+  const AFTER_LAST_READ = {
+    "its marker": [[], "unread-records"],
+    "an aborted transaction": [["abort"], "unread-records"],
+    "a committed transaction": [["commit"], "unread-deleted"]
+  } as const
+
+  itVirtual.each(Object.keys(AFTER_LAST_READ))(
+    "counts as overtaken only if the source has deleted a record that it has not read (%s)",
+    (name) =>
+      Effect.gen(function*() {
+        const [outcomes, code] = AFTER_LAST_READ[name]
+        const world = yield* makeRecoveryWorld([], { "topic.settings.pinned": { logs: ["retention\\.bytes"] } })
+        const { catchUp, east, run, west } = world
+        east.createTopic("logs")
+        const client = new Client(yield* east.cluster("test"))
+        const transact = Effect.fnUntraced(function*(value: string, count: number, commits: boolean) {
+          const at = { topic: "logs", partition: 0 }
+          const transaction = yield* client.beginTransaction("producer", at)
+          yield* client.produce(at, Array(count).fill({ value, headers: [] }), transaction)
+          yield* client.endTransaction(transaction, commits)
+        })
+        yield* transact("read", 1, true)
+        yield* east.consumeThrough("audit", "logs", "read")
+        for (const outcome of outcomes) yield* transact("x", 20, outcome === "commit")
+        for (const letter of LETTERS) {
+          write(east, letter)
+          yield* catchUp
+        }
+        east.deleteRecords("logs", 0, offsetOf(east, "a"))
+        west.configure("topic", "logs", { "retention.bytes": FOUR_RECORDS })
+        applyLimit(west, "g")
+        assert.include((yield* run("promote", code === "unread-records" ? 1 : 0)).find(code, "audit"), { records: 6 })
+      })
+  )
+
+  itVirtual.each([
+    ["has not run", "unread-deleted"],
+    ["has read a record", "unread-records"],
+    ["has not run, and nothing excuses the deletion", "unread-records"]
+  ])(
+    "in a failback, is a warning only if a move has left it at the log start (it %s)",
+    ([what, code]) =>
+      Effect.gen(function*() {
+        const world = yield* makeWorld(FOUR_RECORDS)
+        const { east, run, west } = world
+        yield* east.consumeThrough("audit", "logs", "a".repeat(1000))
+        applyLimit(east, "c")
+        applyLimit(west, "b")
+        for (const line of ["promote", "reverse"]) yield* run(line)
+        applyLimit(east, "g")
+        if (what === "has read a record") yield* west.consumeThrough("audit", "logs", "b".repeat(1000))
+        if (what.endsWith("deletion")) east.deleteRecords("logs", 0, offsetOf(east, "j"))
+        const back = yield* run("promote --to east --allow copies-deleted", code === "unread-records" ? 1 : 0)
+        assert.isAbove(back.find(code, "audit").records!, 0)
+        assert.strictEqual(back.findings.some(({ message }) => message.includes("has not run")), what === "has not run")
+      })
+  )
+
+  itVirtual.each(["", "c"])(
+    "in a failback, stops the move if any record between the markers is recent (%j)",
+    (recent) =>
       Effect.gen(function*() {
         const { catchUp, east, run, west } = yield* makeRecoveryWorld()
         east.createTopic("logs")
-        const timestampMs = (yield* Clock.currentTimeMillis) - days * 86_400_000
+        const nowMs = yield* Clock.currentTimeMillis
         // The copies lie between recent markers, and are too large for one fetch.
-        for (const letter of "abcdef") {
+        for (const letter of "abcdefghij") {
+          const timestampMs = letter === recent ? nowMs : nowMs - 8 * 86_400_000
           east.append("logs", 0, [{ value: letter.repeat(20_000), timestampMs }])
           yield* catchUp
         }
@@ -206,10 +279,10 @@ describe("a group that has not read records which only the source has", () => {
         yield* east.consumeThrough("audit", "logs", "a".repeat(20_000))
         for (const line of ["promote", "reverse"]) yield* run(line)
         east.expireBefore("logs", "z")
-        const back = yield* run("promote --to east", days === 8 ? 0 : 1)
-        assert.isAbove(back.find(days === 8 ? "unread-deleted" : "unread-records", "audit").records!, 0)
-        assert.notInclude(listCodes(back), days === 8 ? "unread-records" : "unread-deleted")
-        assert.strictEqual(west.read("logs").length, 120_001)
+        const back = yield* run("promote --to east", recent === "" ? 0 : 1)
+        back.find(recent === "" ? "unread-expired" : "unread-records", "audit")
+        assert.strictEqual(listCodes(back).includes("copies-deleted"), recent !== "")
+        assert.strictEqual(west.read("logs").length, 200_001)
       })
   )
 })
