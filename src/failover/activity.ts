@@ -31,7 +31,10 @@ export const findActiveGroups = (
 }
 
 /** The groups that move, with only those of their offsets that do. */
-const listMovingGroups = (snapshot: TopicSnapshot, groups: ReadonlyArray<ListedGroup>): ReadonlyArray<ListedGroup> => {
+export const listMovingGroups = (
+  snapshot: TopicSnapshot,
+  groups: ReadonlyArray<ListedGroup>
+): ReadonlyArray<ListedGroup> => {
   const topics = new Set(toNames(snapshot.pending))
   return listAffectedGroups(snapshot, groups).filter(({ exclusion }) => exclusion === null).map((group) =>
     snapshot.scope.groups.has(group.id)

@@ -1,9 +1,9 @@
 /** The stages that check that the source's clients have stopped. */
 import { Duration, Effect } from "effect"
-import { type ClientActivity, findActiveClients, findNewTopics } from "../../failover/activity.ts"
+import { type ClientActivity, findActiveClients, findNewTopics, listMovingGroups } from "../../failover/activity.ts"
 import { movesAnything, readTopicSnapshot } from "../../failover/snapshot.ts"
 import { findActiveProducers, QUIET_PERIOD, readSourceEnds, type SourceEnds } from "../../failover/sourceEnds.ts"
-import { isComparable } from "../../failover/topicInventory.ts"
+import { isComparable, toNames } from "../../failover/topicInventory.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
 import type { Promotion, Stage } from "./promotion.ts"
 import { readGroups } from "../session/read/flowParts.ts"
@@ -20,6 +20,23 @@ export const readActivity = Effect.fnUntraced(function*({ atStart, session }: Pr
     ends: yield* readSourceEnds(source, topics.pending.filter(isComparable))
   }
   return { topics, activity }
+})
+
+type Reading = Effect.Success<ReturnType<typeof readActivity>>
+
+/** The groups that move, with their offsets in the flow's topics. */
+export const listWatchedGroups = ({ activity, topics }: Reading) => {
+  const mirrored = new Set(toNames(topics.inventory.topics.filter(isComparable)))
+  return listMovingGroups(topics, activity.groups).map((group) => ({
+    ...group,
+    positions: group.positions?.filter(({ topic }) => mirrored.has(topic)) ?? null
+  }))
+}
+
+/** Without `--wait`, the operator has stopped the clients, and only a sign of life contradicts that. */
+export const findUnjoined = Effect.fnUntraced(function*({ memory, request, session }: Promotion, reading: Reading) {
+  if (request.waitMs === undefined) return []
+  return yield* memory.unjoined.findActive((yield* session.clusters).source, listWatchedGroups(reading))
 })
 
 export const recheckClients: Stage<"firstReading"> = Effect.fnUntraced(function*(promotion, before) {
@@ -57,7 +74,8 @@ export const checkClients: Stage<never, "firstReading"> = Effect.fnUntraced(func
   const waitedAtMs = topics.pending.length === 0 ? now : findEndOfWait(promotion, activity.ends, now)
   const quietAtMs = waitedAtMs + Duration.toMillis(QUIET_PERIOD)
   const reading = { topics, firstReading: { activity, quietAtMs } }
-  return request.waitMs !== undefined && now < deadlineMs
-    ? { ...reading, findings: findActiveClients(topics, activity, activity) }
-    : { ...reading, ...yield* confirmQuiet(promotion, { ...before, ...reading }) }
+  const { findings = [] } = request.waitMs !== undefined && now < deadlineMs
+    ? { findings: findActiveClients(topics, activity, activity) }
+    : yield* confirmQuiet(promotion, { ...before, ...reading })
+  return { ...reading, findings: findings.length > 0 ? findings : yield* findUnjoined(promotion, { activity, topics }) }
 })

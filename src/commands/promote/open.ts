@@ -27,6 +27,7 @@ import { compilePatterns } from "../../config/pattern.ts"
 import { findEarlierPauses } from "../../flow/commands/flowCommands.ts"
 import { hasMoveEnded, readMovedGroups } from "../../flow/commands/movedGroups.ts"
 import { listTopicsOf } from "../../failover/groupInventory.ts"
+import { UnjoinedGroups } from "./unjoinedGroups.ts"
 import { omitHeartbeats, toNames } from "../../failover/topicInventory.ts"
 import { reportUnlisted } from "../../failover/unlistedTopics.ts"
 import { listStoredTopics } from "../../topics/storedTopics.ts"
@@ -199,7 +200,8 @@ const openPromotion = Effect.fnUntraced(function*(command: PromoteCommand, run: 
       unsaved: new Map(),
       results: request.waitMs === undefined ? undefined : new Map(),
       storedAtMs: -Infinity,
-      lastPoll: null
+      lastPoll: null,
+      unjoined: new UnjoinedGroups()
     }
   command.memories.set(flow.name, memory)
   const promotion: Promotion = {

@@ -16,6 +16,7 @@ import type { PhaseOf } from "../runner.ts"
 import type { KeptResults } from "../verify/options.ts"
 import type { VerifiedFlow } from "../verify/report.ts"
 import type { GroupMove, PromotedFlow, PromoteRequest } from "./report.ts"
+import type { UnjoinedGroups } from "./unjoinedGroups.ts"
 import { type CommandSender } from "../../flow/commands/sender.ts"
 
 /** What a command remembers of a flow, also across the rounds of `--wait`. */
@@ -28,6 +29,7 @@ export interface CommandMemory {
   storedAtMs: number
   /** Null until `--wait` has seen the clients stop. */
   lastPoll: LastPoll | null
+  readonly unjoined: UnjoinedGroups
 }
 
 export interface LastPoll {

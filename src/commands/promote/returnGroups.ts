@@ -42,13 +42,22 @@ const assertMirroring = ({ atStart: { inventory }, config, flow }: Promotion, gr
 
 /** With `--wait`, this waits for the groups to stop. */
 const findActive = Effect.fnUntraced(function*(promotion: Promotion, ids: ReadonlyArray<string>) {
-  const { deadlineMs, flow, onStep, request } = promotion
+  const { deadlineMs, flow, memory, onStep, request, session } = promotion
   onStep(`checking that the groups have stopped on "${flow.target}"`)
   const read = listOnTarget(promotion, ids)
+  const copies = new Set(promotion.atStart.inventory.topics.map(({ target }) => target))
+  const keepCopies = (group: ListedGroup): ListedGroup => ({
+    ...group,
+    positions: group.positions?.filter(({ topic }) => copies.has(topic)) ?? null
+  })
   while (true) {
     const before = yield* read
-    const active = findActiveGroups(flow.target, before, yield* Effect.delay(read, QUIET_PERIOD))
-    if (active.length === 0 || request.waitMs === undefined || (yield* nowMs) >= deadlineMs) return active
+    const now = yield* Effect.delay(read, QUIET_PERIOD)
+    const seen = findActiveGroups(flow.target, before, now)
+    if (request.waitMs === undefined) return seen
+    const unjoined = yield* memory.unjoined.findActive(session.target, now.map(keepCopies))
+    const active = seen.length > 0 ? seen : unjoined
+    if (active.length === 0 || (yield* nowMs) >= deadlineMs) return active
   }
 })
 

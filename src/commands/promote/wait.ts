@@ -14,7 +14,7 @@ import { listStayingTopics, movesAnything, readSnapshot } from "../../failover/s
 import { listFirst } from "../../util/text.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
 import { drainUntil } from "./catchUp.ts"
-import { QUIET_MS, readActivity } from "./clients.ts"
+import { findUnjoined, listWatchedGroups, QUIET_MS, readActivity } from "./clients.ts"
 import type { Promotion, PromotionState, Stage } from "./promotion.ts"
 import { poll } from "../../kafka/wire/poll.ts"
 import type { Finding } from "../../flow/findings/finding.ts"
@@ -106,6 +106,20 @@ class ProducerPauses {
   }
 }
 
+const UNJOINED_POLL_MS = 2_000
+
+/** Waits until each lagging group without members has committed or proved idle. So an abandoned one adds nothing to the downtime. */
+const awaitUnjoined = Effect.fnUntraced(function*(promotion: Promotion) {
+  const { deadlineMs, memory, onStep } = promotion
+  for (let isFirst = true; (yield* nowMs) + UNJOINED_POLL_MS < deadlineMs; isFirst = false) {
+    const active = yield* findUnjoined(promotion, yield* readActivity(promotion))
+    const silent = active.map(({ subject }) => subject.name).filter((id) => !memory.unjoined.hasCommitted(id))
+    if (silent.length === 0) return
+    if (isFirst) onStep(`checking for over a minute whether groups without members still commit: ${listFirst(silent)}`)
+    yield* Effect.sleep(UNJOINED_POLL_MS)
+  }
+})
+
 /**
  * Ends when the clients seem to have stopped, or at the deadline. After steady producers it ends early, so that the promotion's checks
  * run during the quiet time. That time is just as long. A wrong guess costs a round of checks, so only the first round guesses.
@@ -113,6 +127,7 @@ class ProducerPauses {
 export const awaitClients: Stage = Effect.fnUntraced(function*(promotion, before) {
   const { deadlineMs, flow, memory, onStep, onWait } = promotion
   if (!movesAnything(before.topics)) return {}
+  yield* awaitUnjoined(promotion)
   onStep(`waiting for the clients of "${flow.source}" to stop (producers first, then consumers)`)
   // What these two find may be transient, so they only warn. The promotion checks again.
   const silent = { ...promotion, onStep: () => {}, onWait: () => {} }
@@ -139,8 +154,11 @@ export const awaitClients: Stage = Effect.fnUntraced(function*(promotion, before
   const pauses = new ProducerPauses()
   const mayGuess = memory.lastPoll === null
   const haveStopped = Effect.gen(function*() {
-    const { activity, topics } = yield* readActivity(promotion)
-    const active = findActiveClients(topics, last, activity)
+    const reading = yield* readActivity(promotion)
+    const { activity, topics } = reading
+    yield* memory.unjoined.observe(listWatchedGroups(reading))
+    const seen = findActiveClients(topics, last, activity)
+    const active = seen.length > 0 ? seen : yield* findUnjoined(promotion, reading)
     const now = yield* nowMs
     last = activity
     const hasGrown = active.some(({ code }) => code === "producers-active")

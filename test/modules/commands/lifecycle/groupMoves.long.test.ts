@@ -35,7 +35,7 @@ describe("promote --group", () => {
         const world = yield* makeLifecycleWorld(STRICT)
         yield* hasRead(world, "audit", "orders", 0)
         yield* world.catchUp
-        assertNotStopped(yield* runLine(world, "promote --group app --group audit --wait 1m"))
+        assertNotStopped(yield* runLine(world, "promote --group app --group audit --wait 2m"))
         yield* world.commitOnTarget("app", 1)
         yield* world.commitOnTarget("audit", 2)
         const back = yield* runLine(world, "promote --groups .* --to east")

@@ -14,6 +14,8 @@ const INCREMENTAL = { ...SELECTION, from: null, to: null, sample: null, incremen
 
 const makeWorld = Effect.gen(function*() {
   const world = yield* makeLifecycleWorld()
+  // Its members have left, so nobody has to wait for its commits.
+  world.east.state.groups.get("app")!.protocolType = "consumer"
   yield* world.run
   yield* world.until("the first records", () => world.values("orders").length === 3)
   let count = 0
