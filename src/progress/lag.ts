@@ -20,6 +20,7 @@ import {
 import { type ProgressMap, readGroupProgress } from "../kafka/admin/groupProgress.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { accountFor, type PartitionFacts } from "../flow/account.ts"
+import type { Cut } from "../flow/commands/cuts.ts"
 import type { ListDone } from "../gaps/doneOffsets.ts"
 import type { SourceMonitor } from "../gaps/sourceMonitor.ts"
 import { findGap, type FoundGap, suggestsGap, toFoundGap } from "../gaps/sourceGaps.ts"
@@ -34,6 +35,8 @@ export interface ProgressTracker extends SourceMonitor {
   readonly doneEnd: (at: SourcePartition) => number
   /** Where the flow starts in a partition that it is mirroring; null if that is unknown. */
   readonly firstOffset?: (at: SourcePartition) => number | null
+  /** Those of the promoted topics. The group never learns of the copies that were committed just as the source failed. */
+  readonly listCuts?: () => ReadonlyArray<Cut>
   /** Whether a lane finds a gap of this topic by fetching at the committed offset, and commits past it. */
   readonly fetchesGaps?: (topic: string) => boolean
   /** How often a consumer commits. */
@@ -154,9 +157,13 @@ export interface PolledPartition {
 
 const toFacts = (
   parts: ProgressTracker,
-  { at, end, group, highWatermark, logStart = 0 }: PolledPartition
+  { at, end, group, highWatermark, logStart = 0 }: PolledPartition,
+  cut: Cut | undefined
 ): PartitionFacts => ({
-  position: group?.position ?? (end > logStart ? parts.firstOffset?.(at) : null) ?? 0,
+  position: Math.max(
+    group?.position ?? (end > logStart ? parts.firstOffset?.(at) : null) ?? 0,
+    cut?.topicId === at.topicId ? cut.sourceOffsets[at.partition] ?? 0 : 0
+  ),
   logStart,
   end,
   highWatermark,
@@ -203,6 +210,7 @@ const updateLag = Effect.fnUntraced(function*(
   yield* reportGaps(parts, unfetched, found, starts)
   const listArchived = yield* parts.readArchived ?? Effect.succeed(null)
   const polledAtMs = yield* Clock.currentTimeMillis
+  const cuts = new Map(parts.listCuts?.().map((cut) => [cut.topic, cut]))
   // Skip topics that were removed during the requests, or their lag gauge would never be cleared.
   const now = new Map(parts.topics().map(({ source, sourceId }) => [source, sourceId]))
   for (const topic of topics.filter(({ source, sourceId }) => now.get(source) === sourceId)) {
@@ -214,7 +222,7 @@ const updateLag = Effect.fnUntraced(function*(
       if (end === undefined) continue
       const polled = { at, end, highWatermark: ends.high.get(name), logStart: starts.get(name), group: found.get(name) }
       const state = parts.state.partition(at.topic, at.partition, nameBeforeRouting(topic))
-      const facts = toFacts(parts, polled)
+      const facts = toFacts(parts, polled, cuts.get(at.topic))
       const { position } = accountFor(facts)
       const archived = polled.group === undefined
         ? []

@@ -16,6 +16,7 @@ import { stopIfFatal } from "../start/ledgerWatch.ts"
 import { observeLag, type ProgressTracker } from "../progress/lag.ts"
 import { watchAndStoreLag } from "../progress/lastKnownEnds.ts"
 import { shareRefresh } from "../topics/sharedRefresh.ts"
+import { listCurrentCuts } from "../flow/commands/cuts.ts"
 import { firstOffsetToMirror } from "../topics/topicIds.ts"
 import { TOPIC_REFRESH } from "../topics/flowTopics.ts"
 import type { FlowHandle } from "./flowHandle.ts"
@@ -194,6 +195,7 @@ const trackProgress = Effect.fnUntraced(function*(ledger: SharedLedger | null) {
       follower.commands.may("records", at.topic)
         ? firstOffsetToMirror(controlLog.cached(), startOf(flow, at.topic), at)
         : null,
+    listCuts: () => listCurrentCuts(controlLog.cached()),
     fetchesGaps: (topic) =>
       flow.groupProtocol.value === "consumer" && !offsetModeOf(flow).resumesFromTarget &&
       follower.commands.may("records", topic),

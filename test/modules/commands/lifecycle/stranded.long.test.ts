@@ -158,3 +158,32 @@ describe("reverse", () => {
       }))
   )
 })
+
+describe("the lag after a forced promotion", () => {
+  it.each(["share", "consumer"])(
+    "leaves out the copies that the flow's group has not learned of (%s)",
+    (protocol) =>
+      inVirtualTime(Effect.gen(function*() {
+        const world = yield* makeRecoveryWorld([], { "group.protocol": protocol })
+        const { catchUp, east, run, start, until, west } = world
+        yield* catchUp
+        const isAcknowledgement = ({ apiName, request }) =>
+          apiName === "OffsetCommit" || apiName === "ShareAcknowledge" ||
+          (apiName === "ShareFetch" &&
+            request.topics.some(({ partitions }) => partitions.some((one) => one.acknowledgementBatches.length > 0)))
+        east.faults((one) => isAcknowledgement(one) ? { kind: "refuse" } : null)
+        east.write("orders", "defg")
+        yield* Effect.scoped(Effect.andThen(start, until(() => west.read("orders") === "abcdefg")))
+        yield* run("promote --force")
+        east.faults(() => null)
+        east.write("orders", "st")
+        const { status } = yield* start
+        let lag: number | null | undefined
+        for (let polls = 0; polls < 24 && typeof lag !== "number"; polls++) {
+          lag = (yield* Effect.delay(status, "5 seconds")).flows[0].partitions.find(({ topic }) => topic === "orders")
+            ?.lag
+        }
+        assert.strictEqual(lag, 2)
+      }))
+  )
+})
