@@ -7,7 +7,7 @@ import { findFlow, listDirections } from "../config/reverseFlow.ts"
 import { hasSelection, listClosedTopics, makeDirectionFilter } from "../flow/commands/directions.ts"
 import type { FlowClusters } from "../flow/connect.ts"
 import { SourceTopicRecord } from "../flow/control/controlRecords.ts"
-import { isHeartbeatTopic, makeFileFilter } from "../topics/naming.ts"
+import { isHeartbeatTopic, makeFileFilter, recallApplicationTopics } from "../topics/naming.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { pluralize } from "../util/plural.ts"
 import type { OpenError } from "../flow/errors.ts"
@@ -57,6 +57,7 @@ export const findDirections = (
     const isForward = makeDirectionFilter(flow, records)
     const closed = listClosedTopics(records)
     const isReversed = (topic: string) => hasSelection(flow, records) ? closed.includes(topic) : !isForward(topic)
+    recallApplicationTopics(flow, records)
     // Heartbeat topics are never reversed.
     const stored = SourceTopicRecord.list(records).map(([[name]]) => name).filter((name) =>
       !isHeartbeatTopic(flow, name)

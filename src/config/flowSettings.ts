@@ -64,7 +64,7 @@ export const topicSettings = {
     "Topics that are not mirrored even if `topics` matches them. Your list replaces the default list."
   ).field("topicsExclude", { convert: translatePatterns, processes: "agree", reverse: "same" }),
   "topic.mapping": mapping("source topic names mapped to distinct target topic names", TOPIC_NAME).default({}).about(
-    "Explicit target names for individual source topics. `replication.policy` does not apply to these topics. If an application's topic is named like an internal topic (`__jobs`) or a heartbeat topic (`devices.heartbeats`), map it to itself. onceover then treats it like any other topic that `topics` and `topics.exclude` select."
+    "Explicit target names for individual source topics. `replication.policy` does not apply to these topics. If an application's topic is named like an internal topic (`__jobs`), or is [taken for a heartbeat topic](findings.md#taken-for-heartbeats), map it to itself. onceover then treats it like any other topic that `topics` and `topics.exclude` select."
   ).field("topicMapping", {
     convert: toMap,
     processes: "agree",

@@ -39,6 +39,7 @@ export const findApplicationHeartbeats = (snapshot: FailoverSnapshot): ReadonlyA
   const mayHaveApplication = (topic: string): boolean => {
     const contents = snapshot.inventory.heartbeats?.get(topic)
     if (contents === "heartbeats") return false
+    if (contents === "other") return true
     return (contents !== "empty" && topic !== HEARTBEATS) || groups.some((group) => listTopicsOf(group).has(topic))
   }
   return listHeartbeatTopics(snapshot).filter(mayHaveApplication).map((topic) => {

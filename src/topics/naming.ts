@@ -1,6 +1,6 @@
 /**
- * Selects the source topics that a flow mirrors, and names their target topics. Pure: a flow always gives a source topic
- * the same target topic. The rules apply in this order: internal topics, `topics.exclude`, `topics`, `topic.mapping`,
+ * Selects the source topics that a flow mirrors, and names their target topics. It sends no request, and a flow always gives
+ * a source topic the same target topic. The rules apply in this order: internal topics, `topics.exclude`, `topics`, `topic.mapping`,
  * replication policy.
  *
  * A name alone does not prove where a topic came from. If it has the target's prefix, the verdict includes the name that the
@@ -9,7 +9,10 @@
 import { compilePatterns } from "../config/pattern.ts"
 import { isSameNode } from "../config/sameCluster.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
+import { DirectionRecord } from "../flow/commands/controlRecords.ts"
 import type { FlowClusters } from "../flow/connect.ts"
+import { ApplicationTopicRecord } from "../flow/control/controlRecords.ts"
+import type { ControlRecords } from "../flow/control/recordKind.ts"
 import { applyRouting, listTargetNames } from "../mirror/transforms/routed.ts"
 
 export interface NamingRules {
@@ -31,6 +34,8 @@ export interface NamingRules {
   readonly route?: (target: string) => ReadonlyArray<string>
   /** heartbeats.replication.enabled: heartbeat topics are mirrored regardless of the patterns. */
   readonly heartbeats?: boolean
+  /** The topics that are only named like heartbeat topics. The set may grow. */
+  readonly applicationTopics?: ReadonlySet<string>
 }
 
 /** Whether a source topic is mirrored. `reason` is for the log. */
@@ -74,12 +79,37 @@ const isHeartbeats = (topic: string, separator: string): boolean =>
   topic === HEARTBEATS || topic.endsWith(`${separator}${HEARTBEATS}`)
 
 /**
- * Judges a source topic by its name. An operator marks an application's topic of such a name by mapping it to itself. For a reverse
+ * The topics that this process knows to be an application's despite their names (applicationTopics.ts). They are kept by the flow's
+ * heartbeat settings, which both directions and every variant of a flow lead to, so that all its names and checks agree.
+ */
+const applicationTopics = new WeakMap<ResolvedFlow["offsets"], Set<string>>()
+
+const getApplicationTopics = (flow: ResolvedFlow): Set<string> => {
+  const { offsets } = flow.reverses ?? flow
+  const known = applicationTopics.get(offsets) ?? new Set()
+  applicationTopics.set(offsets, known)
+  return known
+}
+
+export const listApplicationTopics: (flow: ResolvedFlow) => ReadonlySet<string> = getApplicationTopics
+
+export const learnApplicationTopics = (flow: ResolvedFlow, topics: ReadonlyArray<string>): void => {
+  for (const topic of topics) getApplicationTopics(flow).add(topic)
+}
+
+/** Learns those that the direction has stored, or that `reverse` has given to it or taken from it. */
+export const recallApplicationTopics = (flow: ResolvedFlow, records: ControlRecords): void => {
+  const stored = [...ApplicationTopicRecord.list(records), ...DirectionRecord.list(records)].map(([[topic]]) => topic)
+  learnApplicationTopics(flow, stored.filter((topic) => isHeartbeatTopic(flow, topic) && !flow.topicMapping.has(topic)))
+}
+
+/**
+ * Judges a source topic by its name, unless it is known to be an application's, or is mapped to itself. For a reverse
  * flow, the copies of heartbeat topics count under whatever name `topic.mapping` has given them.
  */
 export const isHeartbeatTopic = (flow: ResolvedFlow, topic: string): boolean => {
   const { replicationPolicySeparator: separator, reverses, topicMapping } = flow
-  if (isHeartbeats(topic, separator)) return topicMapping.get(topic) !== topic
+  if (isHeartbeats(topic, separator)) return topicMapping.get(topic) !== topic && !getApplicationTopics(flow).has(topic)
   return reverses?.topicMapping.entries().some(([from, to]) => to === topic && isHeartbeats(from, separator)) === true
 }
 
@@ -115,8 +145,10 @@ export const makeNaming = (rules: NamingRules): Naming => {
   const include = compilePatterns(rules.include)
   const exclude = compilePatterns(rules.exclude)
   const prefix = `${sourceAlias}${separator}`
+  const hasHeartbeats = (topic: string): boolean =>
+    isHeartbeats(topic, separator) && rules.applicationTopics?.has(topic) !== true
   const targetName = (topic: string): string =>
-    mapping.get(topic) ?? (policy === "identity" && !isHeartbeats(topic, separator) ? topic : `${prefix}${topic}`)
+    mapping.get(topic) ?? (policy === "identity" && !hasHeartbeats(topic) ? topic : `${prefix}${topic}`)
   const mappedTargets = new Set(mapping.values())
   const listOwnOutputs = (topic: string, suffix = ""): ReadonlyArray<string> =>
     rules.sameCluster === true ? route(targetName(topic) + suffix) : []
@@ -128,7 +160,7 @@ export const makeNaming = (rules: NamingRules): Naming => {
   /** Heartbeat topics are prefixed under every policy, so the name shows whether one came through the target. */
   const heartbeatVerdict = (topic: string): TopicVerdict | null => {
     const forced = rules.heartbeats === true
-    if (!(forced || policy === "identity") || !isHeartbeats(topic, separator) || mapping.has(topic)) return null
+    if (!(forced || policy === "identity") || !hasHeartbeats(topic) || mapping.has(topic)) return null
     const hops = `${separator}${topic.slice(0, -HEARTBEATS.length)}`
     const through = (rules.sameCluster === true ? [sourceAlias] : targetAliasesOf(rules))
       .find((alias) => hops.includes(`${separator}${alias}${separator}`))
@@ -173,7 +205,8 @@ export const namingOf = (
     mapping: flow.topicMapping,
     include: flow.topics,
     exclude: flow.topicsExclude,
-    heartbeats: flow.offsets.heartbeatsMirrored
+    heartbeats: flow.offsets.heartbeatsMirrored,
+    applicationTopics: getApplicationTopics(flow)
   })
 
 /**

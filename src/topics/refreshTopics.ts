@@ -48,6 +48,7 @@ import { describeLoop, describePossibleLoop, findLoops, planProfile } from "./op
 import { describeForLog } from "../flow/findings/finding.ts"
 import type { Log } from "../util/log.ts"
 import { reportStartConflicts } from "./startConflicts.ts"
+import { recognizeApplicationTopics } from "./applicationTopics.ts"
 import { makeStoppedHeartbeatFilter } from "./stoppedHeartbeats.ts"
 import { findUnmirroredHeartbeats } from "./unmirroredHeartbeats.ts"
 import { LAST_REFRESH, makePermission } from "./permission.ts"
@@ -265,6 +266,7 @@ export const resolveTopics = Effect.fnUntraced(function*(options: Lookup) {
   const { clusters: { source, target }, flow, naming } = options
   const all = yield* source.retrying(source.allTopics)
   const [records, identities] = yield* loadIdentities(options, all)
+  const applicationRecords = yield* recognizeApplicationTopics(options, all)
   const named = yield* selectTopics(
     target,
     all,
@@ -300,6 +302,7 @@ export const resolveTopics = Effect.fnUntraced(function*(options: Lookup) {
   const onSource = new Set(all.map(({ name }) => name))
   return {
     all,
+    applicationRecords,
     onSource,
     matching: selected.topics.length,
     selected,
@@ -365,7 +368,9 @@ const omitTopics = (found: ReadonlyArray<ResolvedTopic>, problems: ReadonlyArray
 /** Stores all that a process must know of the `ready` topics before it mirrors them. */
 const storeSelection = Effect.fnUntraced(function*(
   options: RefreshTopicsOptions,
-  { claims, lookup, onTarget, selected, unclaimed }: Effect.Success<ReturnType<typeof resolveTopics>>,
+  { applicationRecords, claims, lookup, onTarget, selected, unclaimed }: Effect.Success<
+    ReturnType<typeof resolveTopics>
+  >,
   ready: ReadonlyArray<ResolvedTopic>
 ) {
   const { clusters, controlLog, flow, isFirst } = options
@@ -375,6 +380,7 @@ const storeSelection = Effect.fnUntraced(function*(
   )
   const hasState = ready.length + controlLog.cached().size > 0
   yield* controlLog.write([
+    ...applicationRecords,
     ...selected.remote.map((topic) => RemoteTopicRecord.make([topic], true)),
     // First, so that a process that reads a topic's identity also knows its ownership and its start.
     ...claims.records,

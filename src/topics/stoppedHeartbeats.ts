@@ -1,13 +1,14 @@
-/** A failover of the whole flow leaves its heartbeat topics paused. Nothing waits for them, so the service sets them aside. Pure. */
+/** A failover of the whole flow leaves its heartbeat topics paused. Nothing waits for them, so the service sets them aside. */
 import type { ResolvedFlow } from "../config/types.ts"
 import { PromotedRecord } from "../flow/commands/controlRecords.ts"
 import { hasSelectionMoved } from "../flow/commands/directions.ts"
 import { readCommands } from "../flow/commands/flowCommands.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
-import { isHeartbeatTopic } from "./naming.ts"
+import { isHeartbeatTopic, recallApplicationTopics } from "./naming.ts"
 
 /** Returns a test for those topics. They return with `resume`, or with a failback. */
 export const makeStoppedHeartbeatFilter = (flow: ResolvedFlow, records: ControlRecords): (topic: string) => boolean => {
+  recallApplicationTopics(flow, records)
   const { defaultState, stateOf } = readCommands(records)
   const hasFailedOver = defaultState === "paused" &&
     (hasSelectionMoved(records) || PromotedRecord.list(records).length > 0)

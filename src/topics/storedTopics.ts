@@ -1,11 +1,11 @@
-/** The topics that a flow has stored in its control topic. Pure. */
+/** The topics that a flow has stored in its control topic. It sends no request. */
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
 import { makeDirectionFilter } from "../flow/commands/directions.ts"
 import { SourceTopicRecord } from "../flow/control/controlRecords.ts"
 import type { ControlRecord, ControlRecords } from "../flow/control/recordKind.ts"
 import { applyRouting, type RoutedTopic } from "../mirror/transforms/routed.ts"
 import { TargetNamesRecord } from "./controlRecords.ts"
-import { namingOf } from "./naming.ts"
+import { namingOf, recallApplicationTopics } from "./naming.ts"
 import { listStoredRoutes } from "./targetIds.ts"
 import { readIdentities } from "./topicIds.ts"
 
@@ -54,6 +54,7 @@ export const listNamedTopics = (
   flow: ResolvedFlow,
   records: ControlRecords
 ): ReadonlyArray<StoredTopic & RoutedTopic> => {
+  recallApplicationTopics(flow, records)
   const { targetName } = namingOf(config, flow, { sourceId: "source", targetId: "target" })
   const identities = readIdentities(records)
   return listStoredTopics(flow, records).map((stored) => {

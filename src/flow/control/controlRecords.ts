@@ -14,6 +14,9 @@ export const SourceTopicRecord = defineKind(
   withTopic("source topic id", 1)
 )
 
+/** [source topic]: it is named like a heartbeat topic, but is an application's (topics/applicationTopics.ts). */
+export const ApplicationTopicRecord = defineKind("application-topic", OnePart, Flag, withTopic("source topic", 0))
+
 /** [group id]: the ledger has tracked this source group. */
 export const LedgerGroupRecord = defineKind("ledger-group", OnePart, Flag, untilDeleted("group"))
 

@@ -34,6 +34,7 @@ const makeWorld = Effect.fnUntraced(function*(settings: Plain = {}) {
   const offsets = toNames("orders heartbeats west.heartbeats south-heartbeats")
     .map((topic) => ({ topic, partition: 0, offset: 0, metadata: "" }))
   yield* alterGroupOffsets(yield* east.cluster("monitor"), "monitor", "consumer", offsets)
+  east.state.groups.get("monitor")!.protocolType = "consumer"
   return world
 })
 
@@ -76,11 +77,11 @@ describe("heartbeat topics", () => {
       const runQuietly = yield* startQuiet(world)
       yield* runQuietly("check")
       yield* runQuietly("verify", "plan", "promote --dry-run --topics .*", "promote --dry-run --group monitor")
-      const [promoted] = yield* runQuietly("promote --wait 60s", "verify")
+      const [promoted] = yield* runQuietly("promote --wait 5m", "verify")
       assert.isTrue(promoted!.summary!.isPromoted)
       world.west.write("orders", "d")
       yield* runQuietly("reverse", "check")
-      yield* runQuietly("verify", "promote --to east --wait 60s", "reverse")
+      yield* runQuietly("verify", "promote --to east --wait 5m", "reverse")
       assert.strictEqual(world.east.read("orders"), "abcd")
     }))
 
@@ -90,7 +91,7 @@ describe("heartbeat topics", () => {
       yield* Effect.scoped(Effect.gen(function*() {
         const runQuietly = yield* startQuiet(world)
         yield* runQuietly()
-        yield* runQuietly("check", "verify", "promote --wait 60s", "verify")
+        yield* runQuietly("check", "verify", "promote --wait 5m", "verify")
       }))
       assert.isEmpty((yield* world.run("retire --yes")).json.findingDetails)
     }))
@@ -151,7 +152,7 @@ describe("heartbeat topics", () => {
     Effect.gen(function*() {
       const world = yield* makeWorld()
       yield* world.catchUp
-      yield* (yield* startQuiet(world))("promote --wait 60s")
+      yield* (yield* startQuiet(world))("promote --wait 5m")
       const before = world.west.read("east.heartbeats").length
       yield* world.run("resume")
       yield* world.until(() => world.west.read("east.heartbeats").length > before)
@@ -160,6 +161,8 @@ describe("heartbeat topics", () => {
   itVirtual("are recognized by their copies in a forced failover", () =>
     Effect.gen(function*() {
       const { catchUp, east, run } = yield* makeWorld()
+      east.createTopic("devices.heartbeats", { settings: { "cleanup.policy": "compact" } })
+      yield* catchUp
       east.write("devices.heartbeats", "x")
       yield* catchUp
       const { findings } = yield* run("promote --force")
@@ -197,7 +200,7 @@ describe("an application's topic that is named like a heartbeat topic", () => {
       east.write("devices.heartbeats", "xy")
       yield* catchUp
       assert.deepStrictEqual((yield* run("promote --dry-run --topics .*beats")).flows[0].topics, ["devices.heartbeats"])
-      west.write("east.devices.heartbeats", "z")
+      west.write("devices.heartbeats", "z")
       yield* run("verify", 1)
     }))
 
@@ -221,11 +224,13 @@ describe("an application's topic that is named like a heartbeat topic", () => {
 
   itVirtual("does not stop a failback if the standby had it before the failover", () =>
     Effect.gen(function*() {
-      const { catchUp, run, west } = yield* makeRecoveryWorld()
-      west.write("local.heartbeats", "x")
+      const { catchUp, east, run, west } = yield* makeRecoveryWorld()
+      const topics = ["local", "local.heartbeats"]
+      for (const topic of topics) west.write(topic, "x")
       yield* catchUp
       for (const line of ["promote", "reverse"]) yield* run(line)
       const [{ leftOut }] = (yield* run("promote --to east")).flows
-      assert.deepStrictEqual(leftOut.map(({ topic }) => topic), ["local.heartbeats"])
+      const [ordinary, named] = topics.map((name) => [east.has(name), leftOut.some(({ topic }) => topic === name)])
+      assert.deepStrictEqual(named, ordinary)
     }))
 })

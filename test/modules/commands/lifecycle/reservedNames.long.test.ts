@@ -8,12 +8,74 @@ const DEVICES = "devices.heartbeats"
 
 const listLeftOut = ({ flows }) => flows.flatMap(({ leftOut }) => leftOut.map(({ topic }) => topic))
 
-describe("a topic that is named like a heartbeat topic", () => {
+/** The topic is compacted, and still empty when the flow first sees it. */
+const makeMistakenWorld = Effect.fnUntraced(function*(topic: string, settings = {}) {
+  const world = yield* makeRecoveryWorld([], settings)
+  world.east.createTopic(topic, { settings: { "cleanup.policy": "compact" } })
+  yield* world.catchUp
+  world.east.write(topic, "abc")
+  return world
+})
+
+describe("an application's topic that is named like a heartbeat topic", () => {
+  it.each([["heartbeats", "abc"], [DEVICES, "abc"], ["heartbeats", ""]])(
+    "keeps its name, and fails over and back (%s with %j)",
+    (topic, letters) =>
+      inVirtualTime(Effect.gen(function*() {
+        const { catchUp, configure, east, run, west } = yield* makeRecoveryWorld()
+        east.write(topic, letters)
+        yield* catchUp
+        assert.deepStrictEqual([west.has(topic), west.has(`east.${topic}`)], [true, false])
+        // Each command is a new process, which has only what is stored.
+        const runAnew = (line: string) => Effect.andThen(configure({}), run(line))
+        assert.include((yield* runAnew("promote")).flows[0].topics, topic)
+        west.write(topic, "x")
+        for (const line of ["reverse", "promote --to east", "reverse"]) yield* runAnew(line)
+        east.write(topic, "y")
+        yield* catchUp
+        assert.deepStrictEqual([east.read(topic), west.read(topic)], [`${letters}xy`, `${letters}xy`])
+      }))
+  )
+
+  it.each(["identity", "default"])(
+    "moves with its group while the source is down (%s policy)",
+    (policy) =>
+      inVirtualTime(Effect.gen(function*() {
+        const world = yield* makeRecoveryWorld(["heartbeats"], { "replication.policy": policy })
+        const { east, run, until, west } = world
+        const copy = policy === "identity" ? "heartbeats" : "east.heartbeats"
+        yield* east.consumeThrough("monitor", "heartbeats", "a")
+        yield* Effect.scoped(Effect.andThen(world.start, until(() => west.unread("monitor", copy) === "bc")))
+        east.faults(() => ({ kind: "refuse" }))
+        assert.include((yield* run("promote --force")).flows[0].topics, "heartbeats")
+      }))
+  )
+
+  it("keeps its prefix if the flow writes its own heartbeats under that name", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const { catchUp, run, west } = yield* makeRecoveryWorld(["heartbeats"], { "emit.heartbeats.enabled": true })
+      yield* catchUp
+      assert.strictEqual(west.read("east.heartbeats"), "abc")
+      assert.isDefined((yield* run("promote", 1)).find("taken-for-heartbeats", "heartbeats"))
+    })))
+
+  it("fails back if it was created on the new primary", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const { catchUp, east, run, west } = yield* makeRecoveryWorld()
+      yield* catchUp
+      for (const line of ["promote", "reverse"]) yield* run(line)
+      west.write(DEVICES, "xy")
+      yield* run("promote --to east")
+      assert.strictEqual(east.read(DEVICES), "xy")
+    })))
+})
+
+describe("a topic that the flow has taken for a heartbeat topic", () => {
   it.each(["share", "consumer"])(
     "stops promote until it is mapped to itself, and then fails back (%s)",
     (protocol) =>
       inVirtualTime(Effect.gen(function*() {
-        const { catchUp, configure, east, follow, run, west } = yield* makeRecoveryWorld([DEVICES], {
+        const { catchUp, configure, east, follow, run, west } = yield* makeMistakenWorld(DEVICES, {
           "group.protocol": protocol
         })
         for (const topic of [DEVICES, "orders"]) yield* east.consumeThrough("monitor", topic, "a")
@@ -32,45 +94,17 @@ describe("a topic that is named like a heartbeat topic", () => {
       }))
   )
 
-  it("is promoted by its name in a flow that adds prefixes", () =>
-    inVirtualTime(Effect.gen(function*() {
-      const { catchUp, east, follow, run, west } = yield* makeRecoveryWorld([DEVICES], {
-        "replication.policy": "default"
-      })
-      yield* east.consumeThrough("monitor", DEVICES, "c")
-      yield* catchUp
-      yield* east.consumeThrough("monitor", DEVICES, "a")
-      yield* follow((yield* run("promote", 1)).find("taken-for-heartbeats", DEVICES))
-      assert.notInclude(listCodes(yield* run("promote")), "taken-for-heartbeats")
-      assert.strictEqual(west.unread("monitor", `east.${DEVICES}`), "bc")
-    })))
-
   it("does not stop a repeated promote", () =>
     inVirtualTime(Effect.gen(function*() {
-      const { catchUp, run } = yield* makeRecoveryWorld([DEVICES])
+      const { catchUp, run } = yield* makeMistakenWorld(DEVICES)
       yield* catchUp
       yield* run("promote --allow taken-for-heartbeats")
       assert.isEmpty((yield* run("promote")).find("taken-for-heartbeats", DEVICES).remedies)
     })))
 
-  it("stops a failback if it was created on the new primary", () =>
+  it("stops promote although it has MirrorMaker's own name, and no group reads it", () =>
     inVirtualTime(Effect.gen(function*() {
-      const { catchUp, configure, east, run, west } = yield* makeRecoveryWorld()
-      yield* catchUp
-      for (const line of ["promote", "reverse"]) yield* run(line)
-      west.write(DEVICES, "xy")
-      assert.isDefined((yield* run("promote --to east", 1)).find("taken-for-heartbeats", DEVICES))
-      yield* configure({ "topic.mapping": { [DEVICES]: DEVICES } })
-      yield* run("promote --to east")
-      assert.strictEqual(east.read(DEVICES), "xy")
-    })))
-
-  it("is only listed if it has MirrorMaker's own name, unless a group reads it", () =>
-    inVirtualTime(Effect.gen(function*() {
-      const { catchUp, east, run } = yield* makeRecoveryWorld(["heartbeats", "west.heartbeats"])
-      yield* catchUp
-      assert.sameMembers(listLeftOut(yield* run("promote --dry-run")), ["heartbeats", "west.heartbeats"])
-      yield* east.consumeThrough("monitor", "heartbeats", "a")
+      const { run } = yield* makeMistakenWorld("heartbeats")
       assert.isDefined((yield* run("promote", 1)).find("taken-for-heartbeats", "heartbeats"))
     })))
 })

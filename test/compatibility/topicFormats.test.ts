@@ -1,0 +1,10 @@
+/** The bytes that a flow stores about its source topics. Never change the expected bytes. */
+import { assert, it } from "vitest"
+import { ApplicationTopicRecord } from "../kit/controlRecords.ts"
+
+it("keeps the bytes of an application's topic that is named like a heartbeat topic", () => {
+  assert.deepStrictEqual(ApplicationTopicRecord.make(["heartbeats"], true), [
+    `["application-topic","heartbeats"]`,
+    "true"
+  ])
+})
