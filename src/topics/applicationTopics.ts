@@ -14,7 +14,13 @@ import type { Cluster, TopicMetadata } from "../kafka/wire/cluster.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import type { ConnectedFlow } from "./connectedFlow.ts"
 import { readHeartbeatContents } from "./heartbeatContents.ts"
-import { HEARTBEATS, isHeartbeatTopic, learnApplicationTopics, listApplicationTopics, recallApplicationTopics } from "./naming.ts"
+import {
+  HEARTBEATS,
+  isHeartbeatTopic,
+  learnApplicationTopics,
+  listApplicationTopics,
+  recallApplicationTopics
+} from "./naming.ts"
 import { readIdentities } from "./topicIds.ts"
 
 type Lookup = Pick<ConnectedFlow, "clusters" | "controlLog" | "flow" | "naming">

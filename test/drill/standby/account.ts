@@ -132,7 +132,9 @@ export const expectAccount = (world: World, command: Invocation): () => void => 
         (reason !== "waiting" || oracle.isOwed(record)) &&
         (reason === "deleted on the source" || sources.some((log) => toValues(log.slice()).has(record.value)))
       const untold = absences.filter(isAbsent)
-        .filter(({ reason }) => !command.names(route, route.topic, "differences", "not-compared", ...COVERED_BY[reason]))
+        .filter(({ reason }) =>
+          !command.names(route, route.topic, "differences", "not-compared", ...COVERED_BY[reason])
+        )
       failFor(world, untold, "promote exited with 0, although", `${command}`)
     }
   }
