@@ -16,6 +16,7 @@ import type { AclRoute } from "./topicCopies.ts"
 import { forgetBlock, listBlocks, planBlocks, type UnblockableTopic } from "./writeBlocks.ts"
 import { AclIndex } from "./authorizer.ts"
 import { findOriginals } from "./revokedCopies.ts"
+import { indexOwnership } from "../topics/ownership.ts"
 import { makePermission } from "../topics/permission.ts"
 
 export interface AclFacts extends Pick<AclContext, "config" | "flow" | "naming" | "topics"> {
@@ -81,8 +82,13 @@ const classifyTopics = (facts: AclFacts) => {
   const known = [...earlier, ...topics]
   const synced = topics.filter((route) => isSynced(route.source) && !isReplaced(route))
   const ownTopics = new Set(target.topics.keys()).difference(toTargetNames([...synced, ...ofDeleted]))
+  // A source without any of the topics may have been rebuilt, and has then revoked nothing.
+  const outliving = copiesAll(flow) || synced.length === 0
+    ? []
+    : ofDeleted.filter((one) => target.topics.has(one.target))
   return {
     topics: synced,
+    outlivingTopics: outliving,
     earlierTopics: known,
     handedOver: [...ownTopics.intersection(toTargetNames(known.filter(({ source }) => !isSynced(source))))],
     ownTopics: [...ownTopics]
@@ -124,14 +130,14 @@ const toCopyInputs = (facts: AclFacts, blocks: ReadonlyArray<Acl>): CopyInputs =
     ],
     mirror: listMirrorPrincipals(config, flow, "target"),
     copied,
+    mayBeOpen: target.mayBeOpen,
     isRevoking: flow.control.aclsStrict || copiesAll(flow),
     full: !copiesAll(flow) ? null : {
       sourceNames: target.sourceNames,
       sourceMirror: (listMirrorPrincipals(config, flow, "source") ?? []).map((name) => mapping.get(name) ?? name),
       inherited: new Set(mapPrincipals(mapping, source?.inherited ?? []).map(aclKey)),
       withdrawn: listKeys(RevokedAclRecord),
-      ...findEvidence(activity, ownTopics, topics.handedOver),
-      mayBeOpen: target.mayBeOpen
+      ...findEvidence(activity, ownTopics, topics.handedOver)
     }
   }
 }
@@ -179,14 +185,17 @@ export const findUnprotectedCopies = (
 ): ReadonlyArray<AclRoute> =>
   source === null ? [] : listUnprotected({ ...source, mayBeOpen: maySourceBeOpen }, { ...target, acls }, topics)
 
-/** `sync.acls: all` protects a copy that has no users to lock out: it is new, or has lost the ACLs that it had. */
-const planProtection = (facts: AclFacts, { full, mirror, topics }: CopyInputs): ReadonlyArray<Acl> => {
+/** Protects a copy that is new, that the flow has created, or that has lost the ACLs that it had. Any other may have its own users. */
+const planProtection = (facts: AclFacts, { mirror, topics }: CopyInputs): ReadonlyArray<Acl> => {
   const { records, target } = facts
-  if (full === null || mirror === null || !target.mayBeOpen) return []
+  if (mirror === null || !target.mayBeOpen) return []
   const hadAcls = new Set(listCopiedAcls(records).filter(isOnTopics).map(({ resourceName }) => resourceName))
-  const inUse = new Set(target.topics.keys()).difference(hadAcls)
-  const unused = topics.filter((route) => !inUse.has(route.target))
-  return makeMirrorAcls(mirror, findUnprotectedCopies(facts, target.acls, unused).map(toTargetPattern))
+  const findOwnership = indexOwnership(records)
+  const own = topics.filter(({ target: name }) => {
+    const id = target.topics.get(name)
+    return id === undefined || hadAcls.has(name) || findOwnership({ name, id })?.isCreated === true
+  })
+  return makeMirrorAcls(mirror, findUnprotectedCopies(facts, target.acls, own).map(toTargetPattern))
 }
 
 export const planAcls = (facts: AclFacts): AclPlan => {

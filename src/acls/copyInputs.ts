@@ -19,8 +19,6 @@ export interface FullScope {
   readonly promotedTopics: ReadonlyArray<string>
   /** The target's groups and transactional ids that are active, or have offsets in one of `primaryTopics`. */
   readonly clientsInUse: ReadonlyArray<ResourcePattern>
-  /** The target may have allow.everyone.if.no.acl.found. */
-  readonly mayBeOpen: boolean
 }
 
 export interface CopyInputs {
@@ -29,6 +27,8 @@ export interface CopyInputs {
   readonly naming: Pick<Naming, "verdict">
   /** The mirrored topics whose ACLs the flow may change. */
   readonly topics: ReadonlyArray<AclRoute>
+  /** In the default mode, the copies of deleted source topics. Their ACLs still follow the source's. */
+  readonly outlivingTopics: ReadonlyArray<AclRoute>
   /** Every topic that the flow has ever mirrored, except the standby copies of deleted topics. */
   readonly earlierTopics: ReadonlyArray<AclRoute>
   /** The target topics that were promoted, and that the target's clients now use. */
@@ -39,6 +39,8 @@ export interface CopyInputs {
   readonly mirror: ReadonlyArray<string> | null
   /** Keys of the ACLs that this flow has copied. */
   readonly copied: ReadonlySet<string>
+  /** The target may have allow.everyone.if.no.acl.found. */
+  readonly mayBeOpen: boolean
   /** Whether what the source revokes is deleted on the target. */
   readonly isRevoking: boolean
   /** Null in the default mode. */

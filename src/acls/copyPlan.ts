@@ -21,8 +21,9 @@ import { AclIndex } from "./authorizer.ts"
 import type { CopyInputs } from "./copyInputs.ts"
 import { type AclCopy, DenyPlan, isLimitedBy, type MissingDeny } from "./denies.ts"
 import { copyUnchanged, listFullCopies, makeExpander } from "./fullCopies.ts"
+import { resemblesProtection } from "./openTarget.ts"
 import { TargetRules } from "./targetRules.ts"
-import { copyToTopic, listTopicCopies } from "./topicCopies.ts"
+import { type AclRoute, copyToTopic, listPrefixCopies, listTopicCopies } from "./topicCopies.ts"
 
 /** An ALLOW that is not copied as it is. A prefix or `*` is copied to the names that exist instead. */
 export interface WithheldAllow {
@@ -125,7 +126,9 @@ const limitRemaining = (
   { denies, inputs, rules }: Planner,
   remaining: ReadonlyArray<Acl>
 ): ReadonlyArray<ExcessiveAllow> => {
-  const routes = new Map([...inputs.earlierTopics, ...inputs.topics].map((route) => [route.target, route]))
+  const routes = new Map(
+    [...inputs.earlierTopics, ...inputs.outlivingTopics, ...inputs.topics].map((route) => [route.target, route])
+  )
   return remaining.flatMap((acl) => {
     const route = isOnTopics(acl) && isOneName(acl) ? routes.get(acl.resourceName) : undefined
     if (route === undefined && inputs.full === null) return []
@@ -148,9 +151,19 @@ const makePlanner = (inputs: CopyInputs): Planner => {
   return { inputs, rules, denies, expand: makeExpander(inputs) }
 }
 
+/** The copies that would be open to everyone without the mirror's ACL. */
+const listClosed = ({ mayBeOpen, mirror, target }: CopyInputs, routes: ReadonlyArray<AclRoute>) => {
+  const closing = target.filter((acl) => isAllow(acl) && resemblesProtection(acl) && mirror?.includes(acl.principal))
+  const names = new Set(closing.map(({ resourceName }) => resourceName))
+  return mayBeOpen ? routes.filter((route) => names.has(route.target)) : []
+}
+
 const listCopies = ({ inputs, rules }: Planner): ReadonlyArray<AclCopy> => {
-  const { full, naming, source, topics } = inputs
-  const all = full === null ? listTopicCopies(source, topics, naming) : listFullCopies(inputs, full)
+  const { full, naming, outlivingTopics, source, topics } = inputs
+  const routes = [...topics, ...outlivingTopics]
+  const all = full === null
+    ? [...listTopicCopies(source, routes, naming), ...listPrefixCopies(source, listClosed(inputs, routes))]
+    : listFullCopies(inputs, full)
   const isOnPromotedTopic = (acl: Acl): boolean => isOnTopics(acl) && isOneName(acl) && rules.isHandedOver(acl)
   return all.filter(({ acl }) => !isOnPromotedTopic(acl) && !rules.isWithdrawn(acl))
 }

@@ -60,7 +60,7 @@ export class TargetRules {
     this.#inputs = inputs
     this.#index = new AclIndex(inputs.target)
     this.#present = new Set(inputs.target.map(aclKey))
-    this.#mirrored = new Set(inputs.topics.map(({ target }) => target))
+    this.#mirrored = new Set([...inputs.topics, ...inputs.outlivingTopics].map(({ target }) => target))
     this.#earlier = new Set(inputs.earlierTopics.map(({ target }) => target))
     this.#ownByName = Map.groupBy(inputs.targetOwn.filter(isOneName), ({ resourceName }) => resourceName)
     this.#ownPrefixes = inputs.targetOwn.filter((pattern) => !isOneName(pattern))
@@ -80,7 +80,7 @@ export class TargetRules {
   #indexUsers(topics: ReadonlyArray<string>, isUse: (acl: Acl) => boolean): ReadonlyMap<string, string> {
     return new Map(topics.flatMap((name) => {
       const acls = this.#index.listCovering(toLiteral(TOPIC_RESOURCE, name))
-      const isOpen = acls.length === 0 && this.#inputs.full?.mayBeOpen === true
+      const isOpen = acls.length === 0 && this.#inputs.full !== null && this.#inputs.mayBeOpen
       const users = isOpen ? [ANY_PRINCIPAL] : acls.filter(isUse).map(({ principal }) => principal)
       return users.map((principal) => [principal, name] as const)
     }))
@@ -175,7 +175,7 @@ export class TargetRules {
     if (!this.#canList(acl)) {
       return "the mirror lacks DESCRIBE on that prefix on the target, so it cannot list what else matches"
     }
-    return this.#inputs.full?.mayBeOpen === true && this.#index.listCovering(acl).length === 0
+    return this.#inputs.full !== null && this.#inputs.mayBeOpen && this.#index.listCovering(acl).length === 0
       ? "the target sets allow.everyone.if.no.acl.found, and if that is true, a resource's first ACL locks out every other principal"
       : null
   }

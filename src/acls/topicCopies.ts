@@ -11,6 +11,7 @@ import {
   isWildcard,
   LITERAL,
   moveAcl,
+  PREFIXED,
   READ,
   toLiteral,
   TOPIC_RESOURCE,
@@ -40,6 +41,16 @@ export const makeRouteFinder = (topics: ReadonlyArray<AclRoute>, naming: Pick<Na
   }
 }
 
+const isCopied = (acl: Acl): boolean => isOnTopics(acl) && !(isAllow(acl) && acl.operation === WRITE)
+
+const reduce = (acl: Acl): Acl => isAllow(acl) && acl.operation === ALL ? { ...acl, operation: READ } : acl
+
+/** On a target that is open by default, the first ACL of a copy would lock out the readers that the source allows by a prefix. */
+export const listPrefixCopies = (source: ReadonlyArray<Acl>, closed: ReadonlyArray<AclRoute>): ReadonlyArray<AclCopy> =>
+  source.filter((acl) => isCopied(acl) && isAllow(acl) && acl.patternType === PREFIXED).flatMap((acl) =>
+    closed.filter((route) => route.source.startsWith(acl.resourceName)).map((route) => copyToTopic(reduce(acl), route))
+  )
+
 export const listTopicCopies = (
   source: ReadonlyArray<Acl>,
   topics: ReadonlyArray<AclRoute>,
@@ -47,8 +58,7 @@ export const listTopicCopies = (
 ): ReadonlyArray<AclCopy> => {
   const findRoutes = makeRouteFinder(topics, naming)
   return source.flatMap((acl) => {
-    if (!isOnTopics(acl) || acl.patternType !== LITERAL || (isAllow(acl) && acl.operation === WRITE)) return []
-    const reduced = isAllow(acl) && acl.operation === ALL ? { ...acl, operation: READ } : acl
-    return (isWildcard(acl) ? topics : findRoutes(acl.resourceName)).map((route) => copyToTopic(reduced, route))
+    if (!isCopied(acl) || acl.patternType !== LITERAL) return []
+    return (isWildcard(acl) ? topics : findRoutes(acl.resourceName)).map((route) => copyToTopic(reduce(acl), route))
   })
 }

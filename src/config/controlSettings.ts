@@ -7,18 +7,10 @@ import { type FieldsOf, type FlowSettings, resolveFields } from "./flowRole.ts"
 import { translatePatternLists, translatePatterns } from "./pattern.ts"
 import { entries, flag, mapping, patternLists, patterns, oneOf, seconds, toMap, toMillis } from "./setting.ts"
 
-/**
- * MirrorMaker 2's list, plus two names. Its two "log." entries are broker configs, so MirrorMaker still copies the
- * matching topic configs. This list excludes those too.
- */
+/** MirrorMaker 2's list without its timestamp limits, which a copy needs to accept what its source has accepted. */
 const DEFAULT_SETTINGS_EXCLUDE = [
   "follower\\.replication\\.throttled\\.replicas",
   "leader\\.replication\\.throttled\\.replicas",
-  "message\\.timestamp\\.difference\\.max\\.ms",
-  "log\\.message\\.timestamp\\.before\\.max\\.ms",
-  "log\\.message\\.timestamp\\.after\\.max\\.ms",
-  "message\\.timestamp\\.before\\.max\\.ms",
-  "message\\.timestamp\\.after\\.max\\.ms",
   "message\\.timestamp\\.type",
   "unclean\\.leader\\.election\\.enable",
   "min\\.insync\\.replicas"
@@ -38,10 +30,10 @@ export const controlSettings = {
     "How often the flow compares the configs of each source topic and its target topic. It alters only the configs that differ."
   ).field("syncSettingsIntervalMs", { convert: toMillis, processes: "may-differ", reverse: "same" }),
   "config.properties.exclude": patterns.default(DEFAULT_SETTINGS_EXCLUDE).about(
-    "Topic configs that are not copied, as regular expressions that match the whole name. Your list replaces the default list. The default list is MirrorMaker 2's, plus `message.timestamp.before.max.ms` and `message.timestamp.after.max.ms`."
+    "Topic configs that are not copied, as regular expressions that match the whole name. Your list replaces the default list. The default list is MirrorMaker 2's without the timestamp limits, which the flow only ever raises."
   ).field("settingsExclude", { convert: translatePatterns, processes: "agree", reverse: "same" }),
   "use.defaults.from": oneOf("target", "source").default("target").about(
-    "Which value a target topic gets for a config that its source topic does not override.\n\n- `target`: the target cluster's default. If the target topic overrides the config, the flow removes that override. The flow makes an exception for retention and `max.message.bytes`, which it never leaves below the source's effective values.\n- `source`: the value that is effective on the source topic, which is the source cluster's default."
+    "Which value a target topic gets for a config that its source topic does not override.\n\n- `target`: the target cluster's default. If the target topic overrides the config, the flow removes that override. The flow makes an exception for retention, `max.message.bytes` and the timestamp limits, which it never leaves below the source's effective values.\n- `source`: the value that is effective on the source topic, which is the source cluster's default."
   ).field("useDefaultsFrom", { processes: "agree", reverse: "same" }),
   "topic.settings.pinned": patternLists("target topic patterns mapped to lists of config names or patterns").default({})
     .about(

@@ -92,7 +92,7 @@ export const topicSettings = {
     "The name of the target that the flow uses in MirrorMaker 2's heartbeats and offset-syncs topic. If a source topic has this name as its prefix and the target has the original topic, the flow treats the source topic as a [copy](loops.md#prefixed-topic-names), and does not mirror it back."
   ).composed({ processes: (flow) => flow.targetAlias, reverse: (flow) => ({ targetAlias: flow.sourceAlias }) }),
   "replication.factor": replicationFactor.default(-1).about(
-    "The replication factor of topics created on the target. -1 uses the target's `default.replication.factor`. The default differs from MirrorMaker 2's default of 2, which fails on a cluster with one broker and is too low for a cluster with three."
+    "The replication factor of topics created on the target. -1 uses the target's `default.replication.factor`, but at least 3, or the number of brokers if there are fewer. A topic that exists keeps its replicas."
   ).field("replicationFactor", { processes: "agree", reverse: () => -1 })
 } satisfies FlowSettings<ComposedFlow>
 
@@ -201,7 +201,7 @@ export const errorSettings = {
     "The name of the dead-letter topic on the target. It gets the records on which a transform fails and, with `on.record.refused: deadletter`, the records that the target rejects. Once a record is in the dead-letter topic, the flow acknowledges it on the source and does not try it again."
   ).composed({ processes: (flow) => flow.deadLetter?.topic ?? "", reverse: "same" }),
   "errors.deadletterqueue.topic.replication.factor": replicationFactor.default(-1).about(
-    "The replication factor of the dead-letter topic, if the flow has to create it. -1 uses the target's `default.replication.factor`."
+    "The replication factor of the dead-letter topic, if the flow has to create it. -1 has the same meaning as in `replication.factor`."
   ).composed({ processes: (flow) => flow.deadLetter?.replicationFactor, reverse: "same" }),
   "errors.deadletterqueue.content": oneOf("record", "position").optional(
     "position if a transform can mask a record, and otherwise record"

@@ -5,7 +5,7 @@ import { translatePatterns } from "./pattern.ts"
 import { flag, patterns, oneOf, seconds, replicationFactor, toMillis } from "./setting.ts"
 
 const REPLICAS =
-  "The replication factor of the topic that this setting is named after, if the flow has to create that topic. If the cluster has fewer brokers, the flow uses the number of brokers. -1 uses the cluster's `default.replication.factor`."
+  "The replication factor of the topic that this setting is named after, if the flow has to create that topic. If the cluster has fewer brokers, the flow uses the number of brokers. -1 uses the cluster's `default.replication.factor` if that is above 3."
 const replicas = replicationFactor.default(3).about(REPLICAS)
 
 const DEFAULT_GROUP_EXCLUDES = ["console-consumer-.*", "__.*", "onceover-.*"]

@@ -5,7 +5,7 @@ import { aboutFlow, aboutTopic, type Finding, makeFinding, type Remedy } from ".
 import { type ConfigPlan, HOLD_REASONS } from "../sync/configPlan.ts"
 import { type ConfigPair, type HeldChange, isDurability } from "../topics/configBaseline.ts"
 import type { ConfigChange } from "../topics/configs.ts"
-import { deletesMore } from "../topics/topicLimits.ts"
+import { deletesMore, isTimestampLimit } from "../topics/topicLimits.ts"
 import type { ComparedTopic, ConfigComparison } from "./configs.ts"
 import { makeAdminCommand, makeTopicConfigCommand } from "../flow/findings/adminCommand.ts"
 
@@ -93,7 +93,7 @@ const listLasting = ({ changes, floored, held, pairs }: ConfigPlan) =>
 
 /** Such a difference is the same for most topics, so it is reported once. */
 const isClusterWide = ([name, { source, target }]: readonly [string, ConfigPair]): boolean =>
-  !source.isOverride && (!target.isOverride || isDurability(name))
+  !source.isOverride && (!target.isOverride || isDurability(name) || isTimestampLimit(name))
 
 const findInConfigs = (sides: Sides, topic: ComparedTopic): ReadonlyArray<Finding> => {
   const subject = aboutTopic(topic.source)

@@ -15,9 +15,10 @@ import {
   sendConfigChanges,
   syncTopicConfigs
 } from "../sync/configSync.ts"
-import { makeAppendTimeRule, TIMESTAMP_TYPE } from "../topics/appendTime.ts"
-import { makeConfigRules } from "../topics/configs.ts"
+import { makeAppendTimeRule } from "../topics/appendTime.ts"
+import { makeConfigRules, TIMESTAMP_TYPE } from "../topics/configs.ts"
 import { findManagedTargets } from "../topics/managedTargets.ts"
+import { findMergedTargets } from "../topics/mergedTargets.ts"
 import { namingOf } from "../topics/naming.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { listTopicSpecs } from "../topics/destinations.ts"
@@ -74,7 +75,10 @@ const prepareSync = Effect.fnUntraced(function*(context: ConfigContext, clusters
     return [{ ...topic, targetPartitions, isSynced: synced.has(topic), isPaused: !permits(stateOf(topic), "configs") }]
   })
   const histories = yield* readConfigHistories(flow, clusters, records, topics)
-  return { topics, options: { ...clusters, histories, records, rules: makeConfigRules(flow.control) } }
+  const { roles: merged } = yield* findMergedTargets(flow.name, clusters.target, records, {
+    managed: topics.filter(({ isPaused, isSynced }) => isSynced && !isPaused)
+  })
+  return { topics, options: { ...clusters, histories, merged, records, rules: makeConfigRules(flow.control) } }
 }, Effect.scoped)
 
 /** Changes nothing. */

@@ -1,11 +1,10 @@
 /**
- * Warns when a target topic would overwrite or reject timestamps that its source topic accepts. Since Kafka 4.0 a topic
- * rejects, by default, timestamps more than an hour in the future.
+ * Warns when a target topic would overwrite timestamps, or reject some that its source topic accepts, and the config sync does not
+ * end that. Since Kafka 4.0 a topic rejects, by default, timestamps more than an hour in the future.
  */
 import { Effect } from "effect"
 import { type ConfigValues, type TopicConfigResult, valuesOf } from "../kafka/admin/describeConfigs.ts"
 import { ADVISORY, type Guard } from "./guard.ts"
-import { APPEND_TIME, CREATE_TIME, makeUnchosenTypeFilter, TIMESTAMP_TYPE } from "../topics/appendTime.ts"
 import { predictTargetConfigs } from "../topics/predictConfigs.ts"
 import { aboutFlow, type Finding, makeFinding, NEXT_STEP } from "../flow/findings/finding.ts"
 import { makeBrokerConfigCommand, makeTopicConfigCommand, toClusterAddress } from "../flow/findings/adminCommand.ts"
@@ -13,11 +12,14 @@ import type { ClusterAddress } from "../kafka/wire/clusterAddress.ts"
 import { LAST_REFRESH, makePermission } from "../topics/permission.ts"
 import { inOrder } from "../flow/findings/remedy.ts"
 import { listTopics } from "../util/plural.ts"
+import { isRerouted } from "../mirror/transforms/routed.ts"
+import { APPEND_TIME, CREATE_TIME, makeConfigRules, TIMESTAMP_TYPE } from "../topics/configs.ts"
+import { CreatedTopicRecord } from "../topics/controlRecords.ts"
+import type { MirroredTopic } from "../topics/selectTopics.ts"
+import { FUTURE_LIMIT, PAST_LIMIT, UNLIMITED } from "../topics/topicLimits.ts"
 import type { Facts } from "./facts.ts"
 
-const FUTURE_LIMIT = "message.timestamp.after.max.ms"
-const LIMITS = [FUTURE_LIMIT, "message.timestamp.before.max.ms"] as const
-const UNLIMITED = "9223372036854775807"
+const LIMITS = [FUTURE_LIMIT, PAST_LIMIT] as const
 const DEFAULT_FUTURE_LIMIT = "3600000"
 
 /** `message` completes "topic NAME ...". */
@@ -26,7 +28,8 @@ type TimestampDifference = Pick<Finding, "code" | "message" | "remedies">
 export const compareTimestampConfigs = (
   source: ConfigValues,
   target: ConfigValues,
-  address: ClusterAddress
+  address: ClusterAddress,
+  isSynced: (config: string) => boolean = () => false
 ): ReadonlyArray<TimestampDifference> => {
   // With LogAppendTime the broker ignores the limits.
   if (target.get(TIMESTAMP_TYPE) === APPEND_TIME) {
@@ -36,7 +39,7 @@ export const compareTimestampConfigs = (
       remedies: [{ text: "Set it to CreateTime to keep them" }]
     }]
   }
-  return LIMITS.flatMap((name): ReadonlyArray<TimestampDifference> => {
+  return LIMITS.filter((name) => !isSynced(name)).flatMap((name): ReadonlyArray<TimestampDifference> => {
     const targetLimit = target.get(name)
     if (targetLimit === undefined || Number(targetLimit) >= Number.MAX_SAFE_INTEGER) return []
     // A source before Kafka 3.6 has no such config.
@@ -66,13 +69,13 @@ const findBothAppending = (
   targetConfigs: ReadonlyMap<string, ConfigValues>
 ): ReadonlyArray<Finding> => {
   const may = makePermission(controlLog.cached())
-  const isUnchosen = makeUnchosenTypeFilter(flow.control)
+  const { choosesTimestampType } = makeConfigRules(flow.control)
   const names = topics.filter((topic) => {
     const source = sourceConfigs.get(topic.source)
     const types = [source?.ok === true ? valuesOf(source.settings) : undefined, targetConfigs.get(topic.target)]
     return types.every((values) => values?.get(TIMESTAMP_TYPE) === APPEND_TIME) &&
       may("configs", topic, LAST_REFRESH) &&
-      isUnchosen(topic.target)
+      choosesTimestampType(topic.target)
   }).map(({ target }) => target)
   // `reverse` sets the config itself.
   if (names.length === 0 || flow.opensTopics !== undefined) return []
@@ -88,6 +91,16 @@ const findBothAppending = (
   return [makeFinding("timestamps-not-kept", aboutFlow(flow.name), message, { remedies })]
 }
 
+/** Returns whether the config sync raises a limit of a topic's copy. A reverse flow leaves old differences alone. */
+const makeSyncFilter = ({ controlLog, flow }: Facts) => {
+  const records = controlLog.cached()
+  const [may, rules] = [makePermission(records), makeConfigRules(flow.control)]
+  return (topic: MirroredTopic, config: string): boolean =>
+    flow.control.syncSettings && flow.reverses === undefined && rules.copies(topic.target, config) &&
+    may("configs", topic, LAST_REFRESH) &&
+    (!isRerouted(topic) || CreatedTopicRecord.get(records, [topic.target]) !== undefined)
+}
+
 /** One finding per difference, also for topics that are not created yet. Topics whose configs may not be described are skipped. */
 export const timestampLimits: Guard = {
   ...ADVISORY,
@@ -98,15 +111,13 @@ export const timestampLimits: Guard = {
     const described = { source: sourceConfigs, target: yield* facts.targetConfigs }
     const targetConfigs = yield* predictTargetConfigs(facts.clusters.targetAdmin, facts.flow, facts.topics, described)
     const address = toClusterAddress(facts.config, facts.flow.target)
+    const isSynced = makeSyncFilter(facts)
     const differences = facts.topics.flatMap((topic) => {
       const source = sourceConfigs.get(topic.source)
       const target = targetConfigs.get(topic.target)
-      return source?.ok === true && target !== undefined
-        ? compareTimestampConfigs(valuesOf(source.settings), target, address).map((one) => ({
-          ...one,
-          name: topic.target
-        }))
-        : []
+      if (source?.ok !== true || target === undefined) return []
+      const found = compareTimestampConfigs(valuesOf(source.settings), target, address, (name) => isSynced(topic, name))
+      return found.map((one) => ({ ...one, name: topic.target }))
     })
     const findings = [...Map.groupBy(differences, ({ message }) => message).values()].flatMap(([first, ...more]) => {
       if (first === undefined) return []

@@ -13,6 +13,7 @@ import type { LaneTransaction, MapRecordBuilder } from "./laneTransaction.ts"
 import { LaneQueue } from "./queue.ts"
 import type { WaitReason } from "./queueItem.ts"
 import type { ShareLimits } from "./shareLimits.ts"
+import type { Rejection } from "./rejectedRecord.ts"
 import type { Skips } from "./skips.ts"
 import { type TransactionLimits, TransactionSizer } from "./transactionSizer.ts"
 
@@ -67,6 +68,8 @@ export interface LaneOptions<E> {
   readonly offsetMapBatches?: MapRecordBuilder
   /** The configs of a target topic, to explain a rejected record. Empty if they cannot be read. */
   readonly targetConfigs?: (topic: string) => Effect.Effect<ReadonlyMap<string, string>>
+  /** Raises the limit that has rejected a record, if the flow may, and returns whether to send the record again. */
+  readonly raiseLimit?: (rejection: Rejection) => Effect.Effect<boolean>
   /** The records that an operator has told the flow to leave out. Null if the flow cannot leave any out. */
   readonly skips?: Skips | null
   /** Returns why a delivery must wait before the lane mirrors or acknowledges any of it, or null. */

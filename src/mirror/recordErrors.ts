@@ -19,7 +19,7 @@ import { RetriesExhausted } from "./transforms/retries.ts"
 import type { MirrorRecord } from "./transforms/transform.ts"
 import type { LaneContext } from "./laneContext.ts"
 import { type BlockReason, FIRST_BACKOFF_MS, type WaitReason } from "./queueItem.ts"
-import { adviseOnRejection } from "./rejectedRecord.ts"
+import { adviseOnRejection, type Rejection } from "./rejectedRecord.ts"
 import { SHARE_MERGE_RECORDS } from "./shareLimits.ts"
 import { suggestSkip } from "./skips.ts"
 import { describeFinding } from "../flow/findings/finding.ts"
@@ -34,6 +34,8 @@ const TOO_LARGE: ReadonlySet<number> = new Set([MESSAGE_TOO_LARGE, RECORD_LIST_T
 
 /** A partition's rejection is reported from the second attempt on, because that one recreates a deleted topic. */
 const PARTITION_QUIET_MS = FIRST_BACKOFF_MS
+/** A partition's leader learns of a raised limit from the controller. */
+const RAISE_QUIET_MS = 5_000
 
 const STORE_POSITION =
   ". Change that topic's configs, or set errors.deadletterqueue.content: position to store only the record's position and the error's class"
@@ -84,18 +86,18 @@ const toMirrorRecord = (output: Output, { headers, key, timestamp, value }: Rec,
 const describeFailure = (delivery: Delivery, offset: number, transform: string, { message }: Error): string =>
   `transform "${transform}" failed on ${partitionNameOf(delivery)} offset ${offset}: ${message}`
 
-/** Explains why the target rejects a record. */
-const explainRejection = Effect.fnUntraced(
+/** Gathers what may explain why the target rejects a record. */
+const readRejection = Effect.fnUntraced(
   function*<E>(
     { options }: LaneContext<E>,
     delivery: Delivery,
     record: MirrorRecord,
     bytes: number,
     error: RecordRefused
-  ) {
+  ): Effect.fn.Return<Rejection> {
     const configs = yield* options.targetConfigs?.(record.topic) ?? Effect.succeed(new Map<string, string>())
     const wallMs = yield* Clock.currentTimeMillis
-    return adviseOnRejection({ ...options, record, bytes, delivery, error, configs, wallMs })
+    return { ...options, record, bytes, delivery, error, configs, wallMs }
   }
 )
 
@@ -103,7 +105,10 @@ const explainRejection = Effect.fnUntraced(
 const explainLetter = <E>(lane: LaneContext<E>, delivery: Delivery, letter: DeadLetter): Effect.Effect<string> => {
   const { error, executor, record, rejectedBytes = 0 } = letter
   return error instanceof RecordRefused
-    ? Effect.map(explainRejection(lane, delivery, record, rejectedBytes, error), describeFinding)
+    ? Effect.map(
+      readRejection(lane, delivery, record, rejectedBytes, error),
+      (one) => describeFinding(adviseOnRejection(one))
+    )
     : Effect.succeed(describeFailure(delivery, record.offset, executor, error))
 }
 
@@ -230,7 +235,7 @@ const handleRejectedRecords = Effect.fnUntraced(function*<E>(
   output: Output,
   error: RecordRefused
 ): Effect.fn.Return<Replacement> {
-  const { mergeLimits, options: { events, onRecordRefused, skips } } = lane
+  const { mergeLimits, options: { events, onRecordRefused, raiseLimit, skips } } = lane
   const { topic: sourceTopic, topicId: sourceTopicId } = delivery
   let split: ReturnType<typeof splitRejected>
   try {
@@ -245,11 +250,15 @@ const handleRejectedRecords = Effect.fnUntraced(function*<E>(
     mergeLimits.set(sourceTopic, Math.min(mergeLimits.get(sourceTopic) ?? MAX_MERGED_BYTES, rejectedBytes >> 1))
   }
   const [first] = split.rejected
-  if (first !== undefined && onRecordRefused === "block") {
-    const { message, remedies } = yield* explainRejection(lane, delivery, first.record, rejectedBytes, error)
-    events.rejected(delivery, first.record.offset)
-    const skip = suggestSkip(skips, message, delivery, first.record.offset)
-    return { reason: message, remedies: [...remedies, ...skip.remedies] }
+  if (first !== undefined) {
+    const rejection = yield* readRejection(lane, delivery, first.record, rejectedBytes, error)
+    const { message, remedies } = adviseOnRejection(rejection)
+    if (raiseLimit !== undefined && (yield* raiseLimit(rejection))) return { reason: message, quietMs: RAISE_QUIET_MS }
+    if (onRecordRefused === "block") {
+      events.rejected(delivery, first.record.offset)
+      const skip = suggestSkip(skips, message, delivery, first.record.offset)
+      return { reason: message, remedies: [...remedies, ...skip.remedies] }
+    }
   }
   const atMs = yield* Clock.currentTimeMillis
   const context = { sourceTopic, sourceTopicId, stage: "TASK_PUT", executor: error.name, atMs, rejectedBytes } as const

@@ -47,7 +47,7 @@ interface Original {
 }
 
 /** The record as the source has it; null if its batch cannot be decoded. */
-const findOriginal = ({ delivery, record: { offset } }: Rejection): Original | null => {
+export const findOriginal = ({ delivery, record: { offset } }: Rejection): Original | null => {
   const batch = delivery.batches.find((one) => one.baseOffset <= offset && offset <= lastOffsetOf(one))
   if (batch === undefined) return null
   const { baseOffset, view } = batch
@@ -60,10 +60,12 @@ const findOriginal = ({ delivery, record: { offset } }: Rejection): Original | n
   }
 }
 
+export const measurePayload = ({ key, value }: Pick<Rec, "key" | "value">): number =>
+  (key?.length ?? 0) + (value?.length ?? 0)
+
 /** How onceover made the record larger than its whole batch is on the source; null if it did not. */
 const whyLarger = ({ record }: Rejection, original: Original): string | null => {
-  const payload = ({ key, value }: Pick<Rec, "key" | "value">) => (key?.length ?? 0) + (value?.length ?? 0)
-  if (payload(record) > payload(original.record)) return "the flow's transforms"
+  if (measurePayload(record) > measurePayload(original.record)) return "the flow's transforms"
   const added = record.headers.filter(({ key, value }) =>
     !original.record.headers.some((old) => old.key.equals(key) && (old.value?.length ?? 0) >= (value?.length ?? 0))
   )
@@ -101,19 +103,31 @@ const explainSize = (rejection: Rejection, configName: string): Explanation => {
   return [`is ${show(bytes)}, above ${config}${growth}`, raise]
 }
 
+const TIMESTAMP_LIMITS = [
+  { name: "message.timestamp.after.max.ms", measure: (aheadMs: number) => aheadMs },
+  { name: "message.timestamp.before.max.ms", measure: (aheadMs: number) => -aheadMs },
+  // Brokers before Kafka 3.6 have one config for both directions.
+  { name: "message.timestamp.difference.max.ms", measure: Math.abs }
+]
+
+/** The broker judges by its own clock. If the timestamp is within the limits by this machine's, any of them may be the cause. */
 const explainTimestamp = (rejection: Rejection): Explanation => {
   const { configs, error: { topic }, wallMs, record: { timestamp } } = rejection
-  const current = `message.timestamp.${timestamp > wallMs ? "after" : "before"}.max.ms`
-  // Brokers before Kafka 3.6 have one config for both directions.
-  const name = configs.size > 0 && !configs.has(current) ? "message.timestamp.difference.max.ms" : current
-  const value = configs.has(name) ? ` (${configs.get(name)})` : ""
+  const aheadMs = Number(timestamp) - Number(wallMs)
+  const finite = TIMESTAMP_LIMITS.filter(({ name }) => Number(configs.get(name)) < Number.MAX_SAFE_INTEGER)
+  const exceeded = finite.filter(({ measure, name }) => measure(aheadMs) > Number(configs.get(name)))
+  const isSkewed = finite.length > 0 && exceeded.length === 0
+  const suspects = finite.length === 0 ? TIMESTAMP_LIMITS.slice(0, 2) : isSkewed ? finite : exceeded
+  const names = suspects.map(({ name }) => name)
+  const limits = names.map((name) => configs.has(name) ? `${name} (${configs.get(name)})` : name).join(" or ")
   const original = findOriginal(rejection)?.record.timestamp ?? timestamp
   const date = new Date(Number(timestamp)).toJSON() ?? timestamp
   const origin = original === timestamp ? "" : " from a transform"
-  return [
-    `has the timestamp ${date}${origin}, outside ${name}${value} of ${topic}`,
-    `Raise ${name} of ${topic} on the target (${UNLIMITED_MS} means no limit)`
-  ]
+  const cause = `has the timestamp ${date}${origin}, outside ${limits} of ${topic}`
+  const raise = `${names.join(" and ")} of ${topic} on the target (${UNLIMITED_MS} means no limit)`
+  return isSkewed
+    ? [`${cause} by the broker's clock, but not by this machine's`, `Correct the broker's clock, or raise ${raise}`]
+    : [cause, `Raise ${raise}`]
 }
 
 const explainInvalid = (rejection: Rejection): Explanation | null => {

@@ -1,6 +1,7 @@
 /** The control tasks that emit heartbeats, checkpoints and offset syncs for MirrorMaker 2's clients (formats.ts). */
 import { Clock, Effect, type Scope } from "effect"
 import { makeProducer, type Producer, produceWithin } from "../txn/producer/producer.ts"
+import { ANY_TIMESTAMP } from "../topics/topicLimits.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
 import type { GroupOffset } from "../sync/groupOffset.ts"
 import { checkpointRecord, heartbeatRecord, type EmittedRecord, type OffsetSync, offsetSyncRecord } from "./formats.ts"
@@ -37,7 +38,7 @@ export interface EmitterOptions {
 
 export type Emit = (records: ReadonlyArray<EmittedRecord>) => Effect.Effect<TaskReport, WireError>
 
-const COMPACTED = [{ name: "cleanup.policy", value: "compact" }]
+const TOPIC_CONFIGS = [{ name: "cleanup.policy", value: "compact" }, ...ANY_TIMESTAMP]
 const PRODUCE_TIMEOUT_MS = 30_000
 const BATCH_RECORDS = 1_000
 
@@ -62,7 +63,7 @@ export const makeEmitter = (options: EmitterOptions, always = false): Emit => {
     for (const key of sent.keys()) if (!keys.has(key)) sent.delete(key)
     if (changed.length === 0) return report(0)
     if (topicId === undefined) {
-      const rejection = yield* tryEnsureInternalTopic(admin, topic, replicas, COMPACTED)
+      const rejection = yield* tryEnsureInternalTopic(admin, topic, replicas, TOPIC_CONFIGS)
       if (rejection !== null) {
         return report(0, [`could not create ${topic} on "${options.cluster.name}": ${rejection}`])
       }

@@ -4,7 +4,7 @@
  */
 import { Effect, Semaphore } from "effect"
 import { findUnwritableTopics } from "../kafka/admin/authorizedOperations.ts"
-import { SAFE_REPLICAS } from "../kafka/admin/createTopics.ts"
+import { DEFAULT_REPLICATION } from "../kafka/admin/createTopics.ts"
 import { findTopic, internalTopic, tryDecode, tryEnsureInternalTopic } from "../kafka/admin/internalTopic.ts"
 import { atLeast, BROKER_TIMESTAMPS, exactly, SMALL_SEGMENTS } from "../kafka/admin/requiredConfigs.ts"
 import { flowTopicName } from "../txn/ledger/ledgerTopic.ts"
@@ -92,7 +92,7 @@ export interface BlockWriter {
 export const makeBlockWriter = (target: Cluster, targetAdmin: Cluster, flow: string): BlockWriter => {
   const name = historyTopicName(flow)
   const write = Effect.fnUntraced(function*(blocks: ReadonlyArray<Buffer>) {
-    const problem = yield* tryEnsureInternalTopic(targetAdmin, name, SAFE_REPLICAS, HISTORY_CONFIGS)
+    const problem = yield* tryEnsureInternalTopic(targetAdmin, name, DEFAULT_REPLICATION, HISTORY_CONFIGS)
     if (problem !== null) return problem
     if ((yield* findUnwritableTopics(target, [name])).length > 0) return `the principal may not WRITE ${name}`
     const producer = yield* makeProducer({ cluster: target, purpose: `offset-history-${flow}` })

@@ -17,7 +17,7 @@ import type { Cluster } from "../kafka/wire/cluster.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { nowMs } from "../kafka/wire/retry.ts"
 import { isTopicId } from "../kafka/wire/topicId.ts"
-import { SAFE_REPLICAS } from "../kafka/admin/createTopics.ts"
+import { DEFAULT_REPLICATION } from "../kafka/admin/createTopics.ts"
 import {
   tryEnsureInternalTopic,
   findTopic,
@@ -46,7 +46,7 @@ export const OFFSETS_CONFIGS = [...keepUntilTrimmed("offset-map records"), BROKE
 
 /** Returns why the topic cannot be created, or null if it exists. */
 export const ensureOffsetsTopic = (cluster: Cluster, flow: string): Effect.Effect<string | null, WireError> =>
-  tryEnsureInternalTopic(cluster, offsetsTopicName(flow), SAFE_REPLICAS, OFFSETS_CONFIGS)
+  tryEnsureInternalTopic(cluster, offsetsTopicName(flow), DEFAULT_REPLICATION, OFFSETS_CONFIGS)
 
 export interface OffsetMapReader {
   /** A compaction replaces it with another object. */

@@ -3,15 +3,19 @@ import { Effect } from "effect"
 import { isDenied } from "../kafka/wire/denied.ts"
 import { copiesAll } from "../acls/aclState.ts"
 import { needsAclSync, syncAcls } from "../acls/aclSync.ts"
+import { protectOwnTopics } from "../acls/protectTopics.ts"
 import type { CommandFollower } from "../flow/commands/follower.ts"
-import { listUnpredictable } from "../mirror/transforms/routed.ts"
+import { listOtherRoutes, listUnpredictable } from "../mirror/transforms/routed.ts"
+import { syncDeadLetterRetention } from "../sync/deadLetterRetention.ts"
 import { makeDeleteSync } from "../sync/deletions.ts"
 import { readConfigHistories } from "../sync/configHistory.ts"
 import { syncTopicConfigs } from "../sync/configSync.ts"
-import type { ControlTask } from "../flow/control/tasks.ts"
+import type { ControlTask, OnProblems } from "../flow/control/tasks.ts"
 import type { ConnectedFlow } from "../topics/connectedFlow.ts"
 import type { FlowTopics } from "../topics/flowTopics.ts"
 import { type ManagedTargets, findManagedTargets } from "../topics/managedTargets.ts"
+import { findMergedTargets } from "../topics/mergedTargets.ts"
+import { listNamedRoutes } from "../topics/namedRoutes.ts"
 import type { Log } from "../util/log.ts"
 import type { SelectIntact } from "../differences/onlyCopies.ts"
 import { LAST_REFRESH, makePermission } from "../topics/permission.ts"
@@ -46,19 +50,38 @@ const makeConfigTask = (parts: ControlParts): ControlTask => {
   const { clusters, controlLog, flow, follower, log, selectIntact, topics } = parts
   const sync = Effect.fnUntraced(function*(own: ManagedTargets) {
     const may = makePermission(controlLog.cached(), follower.commands)
-    const synced = [...own.topics, ...own.routed].filter((topic) => may("configs", topic, LAST_REFRESH))
-    return yield* syncTopicConfigs({
-      ...clusters,
+    const owned = [...own.topics, ...own.routed]
+    const ownedNames = new Set(owned.map(({ target }) => target))
+    const managed = owned.filter((topic) => may("configs", topic, LAST_REFRESH))
+    const others = [
+      ...[...topics.list, ...listOtherRoutes(topics.list)].filter(({ target }) => !ownedNames.has(target)),
+      ...listNamedRoutes(controlLog.cached(), topics.list)
+    ].filter((topic) => may("limits", topic, LAST_REFRESH))
+    const merged = yield* findMergedTargets(flow.name, clusters.target, controlLog.cached(), { managed, others })
+    yield* controlLog.write(merged.records)
+    const synced = [...managed, ...others.filter(({ target }) => merged.roles.has(target))]
+    const common = { ...clusters, rules: topics.rules, onChange: (message: string) => log("info", message) }
+    const report = yield* syncTopicConfigs({
+      ...common,
       topics: () => synced,
-      rules: topics.rules,
       histories: yield* readConfigHistories(flow, clusters, controlLog.cached(), synced),
+      merged: merged.roles,
       may,
       selectIntact,
       store: controlLog.write,
       records: controlLog.cached(),
-      withCommands: follower.withCommands,
-      onChange: (message) => log("info", message)
+      withCommands: follower.withCommands
     })
+    const deadLetters = yield* syncDeadLetterRetention(
+      { ...common, topics: () => topics.list },
+      controlLog.cached(),
+      flow.deadLetter?.topic
+    )
+    return {
+      ...report,
+      changed: report.changed + deadLetters.changed,
+      problems: [...report.problems, ...deadLetters.problems]
+    }
   })
   return {
     name: "settings",
@@ -80,6 +103,18 @@ const makeAclTask = (parts: ControlParts): ControlTask => {
   const pass = forgetAfterSync(controlLog, ACL_APIS, syncManaged(parts, "ACLs", sync))
   return { name: "acls", intervalMs: flow.control.syncAclsIntervalMs, pass }
 }
+
+/** Also runs without the ACL sync. A failed request is left to the next check, because the other tasks report an outage. */
+export const watchProtection =
+  (parts: Pick<ControlParts, "clusters" | "config" | "controlLog" | "flow" | "log" | "topics">) =>
+  (onProblems: OnProblems): Effect.Effect<never> =>
+    Effect.forever(Effect.gen(function*() {
+      const { flow, log, topics } = parts
+      const { next } = topics.changed
+      const report = protectOwnTopics(parts, topics.list, log)
+      yield* Effect.ignore(Effect.flatMap(report, ({ problems }) => onProblems(problems)))
+      yield* Effect.raceFirst(Effect.sleep(flow.control.syncAclsIntervalMs), next)
+    }))
 
 const makeDeletionTask = (parts: ControlParts): ControlTask => {
   const { clusters, controlLog, flow, follower, log, naming, selectIntact, topics } = parts

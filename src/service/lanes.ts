@@ -13,6 +13,7 @@ import { runLane } from "../mirror/lane.ts"
 import { chooseRedeliveryLevel, makeFetchErrorReporter, makeLaneReporter } from "../mirror/laneReporter.ts"
 import { RateLimit } from "../mirror/rateLimit.ts"
 import { readTopicConfigs } from "../mirror/rejectedRecord.ts"
+import { raiseLimit } from "../sync/raiseLimit.ts"
 import { toRepairSource, withRepairEvents, withRepairs } from "../repair/repairs.ts"
 import type { Skips } from "../mirror/skips.ts"
 import { type Assignments, makeAssignments } from "../mirror/sources/assignments.ts"
@@ -255,7 +256,8 @@ const addRepairs = Effect.fnUntraced(function*(inner: LaneInput) {
 /** Hands the lane to mirror/lane.ts, which repeats `mirrorRound` until the lane stops. */
 const runPipeline = Effect.fnUntraced(function*(lane: LaneParts, source: LaneInput, binding: Binding) {
   const { flow, log, metrics, state } = yield* Flow
-  const { targetAdmin } = yield* Clusters
+  const clusters = yield* Clusters
+  const { controlLog } = yield* Control
   const { ensureOutput, outputs, recordsAtStart, topics } = yield* Topics
   const { repairs } = yield* Ledger
   const schemas = yield* Schemas
@@ -281,7 +283,8 @@ const runPipeline = Effect.fnUntraced(function*(lane: LaneParts, source: LaneInp
     onTopicMissing: (topic) => outputs.onMissing(topic),
     deadLetter: outputs.deadLetterBuilder(lane.index, recordsAtStart),
     ...(offsetMapBatches === null ? {} : { offsetMapBatches }),
-    targetConfigs: (topic) => readTopicConfigs(targetAdmin, topic),
+    targetConfigs: (topic) => readTopicConfigs(clusters.targetAdmin, topic),
+    raiseLimit: (rejection) => raiseLimit({ clusters, controlLog, flow, log, topics }, rejection),
     skips: yield* makeSkips,
     // With equal offsets there is no watch, because the lane compares the logs itself.
     admit: (delivery) => truncations?.admit(delivery) ?? gaps.admit(delivery),

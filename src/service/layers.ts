@@ -66,7 +66,7 @@ import {
 } from "./services.ts"
 import { hasSelection, listClosedTopics } from "../flow/commands/directions.ts"
 import { blockNewTopics } from "../acls/changeBlocks.ts"
-import { protectNewTopics } from "../acls/newTopics.ts"
+import { protectNewTopics, protectOwnTopics } from "../acls/protectTopics.ts"
 import { planOnlyCopyRecords } from "../differences/onlyCopies.ts"
 import { planSourceChange } from "../topics/sourceCluster.ts"
 import { requireOwnSource } from "./replacedClusters.ts"
@@ -225,6 +225,8 @@ const prepareTopics = Effect.gen(function*() {
   const guardRecords = yield* guards.start(selection)
 
   yield* correctInternalTopics(clusters.targetAdmin, flow, log, "all")
+  const { deadLetterVeto } = yield* protectOwnTopics({ config, flow, clusters, controlLog }, selection.topics, log)
+  if (deadLetterVeto !== null) return yield* new FlowStopped({ what: `the dead-letter ${deadLetterVeto}` })
   // The ownership is stored first, because the offsets that this start gives the group would look like earlier progress.
   yield* controlLog.write(selection.claims?.records ?? [])
   const outputs = yield* openOutputs(topics)

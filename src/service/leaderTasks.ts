@@ -11,7 +11,7 @@ import { watchHangingTransactions } from "./hangingTransactions.ts"
 import { listOtherRoutes } from "../mirror/transforms/routed.ts"
 import { watchTombstones } from "../sync/tombstones.ts"
 import { watchClients } from "./clientWatch.ts"
-import { makeControlTasks } from "./controlTasks.ts"
+import { makeControlTasks, watchProtection } from "./controlTasks.ts"
 import { watchReadiness } from "./readinessTask.ts"
 import { Clusters, Control, Flow, Ledger, OffsetMapping, Routing, Topics, Truncations } from "./services.ts"
 import { CONTROL_TOPIC } from "../failover/readiness/serviceFindings.ts"
@@ -56,6 +56,9 @@ export const runLeaderTasks = Effect.gen(function*() {
         state,
         (onProblems) => watchTombstones({ ...run, clusters, controlLog }, () => topics.list, onProblems)
       )
+    ),
+    leadership.whileLeading(
+      runChecks("protection", state, watchProtection({ ...run, clusters, controlLog, topics }))
     ),
     watchReadiness,
     watchClients,

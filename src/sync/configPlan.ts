@@ -25,10 +25,18 @@ import {
   pairConfigs,
   selectChanges
 } from "../topics/configBaseline.ts"
-import { type ConfigChange, type ConfigRules, diffConfigs, mergeConfigs, needsDefaults } from "../topics/configs.ts"
+import {
+  type ConfigChange,
+  type ConfigRules,
+  diffConfigs,
+  mergeConfigs,
+  mergeWithTarget,
+  needsDefaults
+} from "../topics/configs.ts"
+import type { MergedTargets } from "../topics/mergedTargets.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { raiseToFloor } from "../topics/retentionFloor.ts"
-import { CLEANUP_POLICY } from "../topics/topicLimits.ts"
+import { CLEANUP_POLICY, TOPIC_LIMITS } from "../topics/topicLimits.ts"
 import { aboutTopic } from "../flow/findings/finding.ts"
 import type { FlowProblem } from "../flow/status/problems.ts"
 
@@ -39,6 +47,8 @@ export interface ConfigPlanOptions {
   readonly rules: ConfigRules
   /** By target topic. Without one, the target follows the source. */
   readonly histories?: ReadonlyMap<string, ConfigHistory>
+  /** The target topics that have further sources. Default: none. */
+  readonly merged?: MergedTargets["roles"]
 }
 
 export interface ConfigPlan {
@@ -84,10 +94,12 @@ interface DescribedPair {
   readonly topic: string
   readonly onSource: ReadonlyArray<DescribedConfig>
   readonly onTarget: ReadonlyArray<DescribedConfig>
+  /** The configs that the target topic follows. They differ from `onSource` if it has further sources. */
+  readonly followed: ReadonlyArray<DescribedConfig>
 }
 
 /** A topic that either cluster lacks is in neither list. */
-const describePairs = Effect.fnUntraced(function*({ source, targetAdmin, topics }: ConfigPlanOptions) {
+const describePairs = Effect.fnUntraced(function*({ merged, source, targetAdmin, topics }: ConfigPlanOptions) {
   const routes = topics()
   const sources = yield* describeTopicConfigs(source, routes.map((route) => route.source))
   const targets = yield* describeTopicConfigs(targetAdmin, routes.map((route) => route.target))
@@ -101,23 +113,28 @@ const describePairs = Effect.fnUntraced(function*({ source, targetAdmin, topics 
     }
     const read = ofSources.flatMap((result) => result?.ok === true ? [result.settings] : [])
     if (read.length < ofSources.length || ofTarget?.ok !== true) continue
-    described.push({ topic, onSource: mergeConfigs(read).common, onTarget: ofTarget.settings })
+    const role = merged?.get(topic)
+    const onSource = mergeConfigs(read).common.filter(({ name }) => role !== "joined" || TOPIC_LIMITS.has(name))
+    const onTarget = ofTarget.settings
+    const followed = role === undefined ? onSource : mergeWithTarget(onSource, onTarget)
+    described.push({ topic, onSource, onTarget, followed })
   }
   return { described, unreadable }
 })
 
 /** `defaults` are the target cluster's topic configs, which apply once the sync removes an override. */
 const planTopic = (
-  { histories, rules }: ConfigPlanOptions,
-  { onSource, onTarget, topic }: DescribedPair,
+  { histories, merged, rules }: ConfigPlanOptions,
+  { followed, onSource, onTarget, topic }: DescribedPair,
   defaults: ConfigValues | undefined
 ): ConfigPlan => {
   const pairs = pairConfigs(onSource, onTarget)
   const history = histories?.get(topic)
-  const wanted = diffConfigs(onSource, onTarget, topic, rules, defaults)
+  const wanted = diffConfigs(followed, onTarget, topic, rules, defaults)
   const { changes, held } = selectChanges(wanted, pairs, history, defaults)
   const destructive = findDestructive([...changes, ...held], pairs, history)
-  return { topic, pairs, changes, held, destructive, floored: listFloored(topic, pairs, rules) }
+  const floored = merged?.has(topic) === true ? [] : listFloored(topic, pairs, rules)
+  return { topic, pairs, changes, held, destructive, floored }
 }
 
 /** `unreadable`: why configs could not be described, by target topic. */
@@ -126,7 +143,7 @@ export const planConfigs = Effect.fnUntraced(function*(options: ConfigPlanOption
   const plans: Array<ConfigPlan> = []
   let defaults: ConfigValues | undefined
   for (const pair of described) {
-    if (needsDefaults(pair.onSource, pair.onTarget, pair.topic, options.rules)) {
+    if (needsDefaults(pair.followed, pair.onTarget, pair.topic, options.rules)) {
       // A prefixed ACL that covers the topic covers this name too.
       defaults ??= yield* readTopicDefaults(options.targetAdmin, [`${pair.topic.slice(0, 230)}-onceover-defaults`])
     }

@@ -167,15 +167,16 @@ const applyPlans = Effect.fnUntraced(function*<E>(
 
 /** Kafka addresses configs by name, so the id is read after the configs, and only for the topics that differ. */
 const omitReplaced = Effect.fnUntraced(function*<E>(
-  { may, targetAdmin, topics }: ConfigSyncOptions<E>,
+  { may, merged, targetAdmin, topics }: ConfigSyncOptions<E>,
   plans: ReadonlyArray<ConfigPlan>
 ): Effect.fn.Return<ReadonlyArray<ConfigPlan>, WireError> {
   const differing = plans.filter(({ changes, held }) => changes.length + held.length > 0).map(({ topic }) => topic)
   if (may === undefined || differing.length === 0) return plans
   const current = yield* targetAdmin.retrying(targetAdmin.topics(differing))
   const names = new Set(differing)
+  const actionOf = (topic: string) => merged?.get(topic) === "joined" ? "limits" : "configs"
   const denied = topics().filter((route) =>
-    names.has(route.target) && !may("configs", route, current.get(route.target)?.id)
+    names.has(route.target) && !may(actionOf(route.target), route, current.get(route.target)?.id)
   )
   const replaced = new Set(denied.map(({ target }) => target))
   return plans.filter(({ topic }) => !replaced.has(topic))

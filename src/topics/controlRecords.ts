@@ -22,6 +22,9 @@ export const TopicOriginsRecord = defineKind(
 /** [target topic]: this flow created it, with this topic id. */
 export const CreatedTopicRecord = defineKind("made", OnePart, Text, withTopic("target topic", 0))
 
+/** [target topic]: a flow manages the topic with this id, and several flows have written different source topics to it. */
+export const MergedTopicRecord = defineKind("merged", OnePart, Text, withTopic("target topic", 0))
+
 /** [target topic]: whose it was when the flow examined the topic with this id (ownership.ts). */
 export const OwnershipRecord = defineKind(
   "ownership",
@@ -66,6 +69,9 @@ export const TargetIdRecord = defineKind("target", TwoParts, Text, withTopic("so
 
 /** [target topic, source topic id]: the id of a target topic that a transform routes records to. */
 export const RoutedTargetIdRecord = defineKind("routed", TwoParts, Text, withTopic("source topic id", 1))
+
+/** [target topic, source topic]: a user's transform has sent records there (namedRoutes.ts). */
+export const NamedRouteRecord = defineKind("named-route", TwoParts, Flag, withTopic("source topic", 1))
 
 /** [target topic, source topic id]: the target topic was recreated and lacks the records below these source offsets. */
 export const TargetRecreatedRecord = defineKind("replaced", TwoParts, json(Offsets), withTopic("source topic id", 1))

@@ -13,7 +13,14 @@ import { Signal } from "../util/signal.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { wasRecreated } from "../kafka/wire/topicId.ts"
 import type { ConnectedFlow } from "./connectedFlow.ts"
-import { applyRouting, isRerouted, nameBeforeRouting, type RoutedTopic } from "../mirror/transforms/routed.ts"
+import {
+  applyRouting,
+  isRerouted,
+  listTargetNames,
+  nameBeforeRouting,
+  type RoutedTopic
+} from "../mirror/transforms/routed.ts"
+import { NamedRouteRecord } from "./controlRecords.ts"
 import { sourcesByTarget } from "./destinations.ts"
 import { readIdentities, migrateZeroIdRecords } from "./topicIds.ts"
 import type { MirroredTopic, TopicProblem } from "./selectTopics.ts"
@@ -132,6 +139,11 @@ export class FlowTopics {
     })
   }
 
+  /** Stores that the flow has created these topics. */
+  get onCreated(): CreationHooks["onCreated"] {
+    return this.#creation.onCreated
+  }
+
   /** A lane writes at once to a topic that it has created. Without the id, a deletion before the next refresh would go unnoticed. */
   #storeTargetIds(created: ReadonlyArray<{ readonly id: string; readonly name: string }>): Effect.Effect<void> {
     const { controlLog } = this.#options
@@ -217,6 +229,15 @@ export class FlowTopics {
         `others use ${target} on "${flow.target}", so the flow does not add partitions to it. Add them yourself, if its producers can accept that`
       return existing.partitions.length < partitions ? { message } : null
     })
+  }
+
+  /** Stores that a user's transform sends records of `source` to `target`, unless that is known. */
+  storeRoute(target: string, source: string): Effect.Effect<void, WireError> {
+    const { controlLog } = this.#options
+    const topic = this.#all.bySource.get(source)
+    const isKnown = topic === undefined || listTargetNames(topic).includes(target) ||
+      NamedRouteRecord.get(controlLog.cached(), [target, source]) === true
+    return isKnown ? Effect.void : controlLog.write([NamedRouteRecord.make([target, source], true)])
   }
 
   #sourcesOf(target: string): ReadonlyArray<string> {

@@ -4,7 +4,7 @@
  */
 import { Effect } from "effect"
 import type { CreationHooks } from "../kafka/admin/createTopics.ts"
-import { readCallSettings } from "../config/transforms.ts"
+import { isUserCode, readCallSettings } from "../config/transforms.ts"
 import type { ResolvedFlow } from "../config/types.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
 import type { BrokerError, WireError } from "../kafka/wire/errors.ts"
@@ -17,34 +17,32 @@ import type { ControlRecords } from "../flow/control/recordKind.ts"
 import type { FlowTopics } from "./flowTopics.ts"
 import { isRefilled } from "./refillGate.ts"
 import { makeTargetTopics, type TargetTopics } from "./targetTopics.ts"
+import { ANY_TIMESTAMP } from "./topicLimits.ts"
 import type { Log } from "../util/log.ts"
 import { offsetModeOf } from "../config/offsetMode.ts"
 
 export interface OutputTopicsOptions {
   readonly flow: ResolvedFlow
   readonly targetAdmin: Cluster
-  readonly topics: Pick<FlowTopics, "ensureRouted" | "find" | "list" | "targets">
+  readonly topics: Pick<FlowTopics, "ensureRouted" | "find" | "list" | "onCreated" | "storeRoute" | "targets">
   /** Stops a lane whose topic was promoted while the process was frozen. Fencing does not keep it from creating a topic. */
   readonly beforeCreation: Effect.Effect<void>
   readonly log: Log
 }
-
-const UNLIMITED = "9223372036854775807"
 
 /** With the cluster's defaults, the dead-letter topic would reject a record for the same reason as the target topic did. */
 const DEAD_LETTER_CONFIGS = [
   { name: "cleanup.policy", value: "delete" },
   // The default of socket.request.max.bytes, which no batch can exceed.
   { name: "max.message.bytes", value: String(100 * 1024 * 1024) },
-  { name: "message.timestamp.after.max.ms", value: UNLIMITED },
-  { name: "message.timestamp.before.max.ms", value: UNLIMITED }
+  ...ANY_TIMESTAMP
 ]
 
-const makeDeadLetterHooks = (log: Log): CreationHooks => ({
-  configsOf: (topics) => Effect.succeed(new Map(topics.map((topic) => [topic, DEAD_LETTER_CONFIGS]))),
+const makeDeadLetterHooks = ({ log, topics }: OutputTopicsOptions): CreationHooks => ({
+  configsOf: (names) => Effect.succeed(new Map(names.map((name) => [name, DEAD_LETTER_CONFIGS]))),
   onRejected: (topic, config, reason) =>
     log("info", `the dead-letter topic ${topic} was created without its own ${config}: ${reason}`),
-  onCreated: () => Effect.void
+  onCreated: topics.onCreated
 })
 
 export class OutputTopics {
@@ -55,11 +53,11 @@ export class OutputTopics {
   readonly #lost = new Set<string>()
 
   constructor(options: OutputTopicsOptions) {
-    const { flow, log, targetAdmin } = options
+    const { flow, targetAdmin } = options
     this.#options = options
     this.#deadLetterTopics = flow.deadLetter === null
       ? null
-      : makeTargetTopics(targetAdmin, flow.deadLetter.replicationFactor, makeDeadLetterHooks(log))
+      : makeTargetTopics(targetAdmin, flow.deadLetter.replicationFactor, makeDeadLetterHooks(options))
   }
 
   /** Returns null if the dead-letter topic exists or none is configured. */
@@ -84,6 +82,13 @@ export class OutputTopics {
 
   /** Returns why the partition cannot be created, or null. A routed topic gets its source topic's partition count. */
   ensure(topic: string, sourceTopic: string, partition: number): Effect.Effect<string | null, WireError> {
+    const { flow, topics } = this.#options
+    const ensured = this.#ensurePartition(topic, sourceTopic, partition)
+    if (topic === flow.deadLetter?.topic || !flow.transforms.some(isUserCode)) return ensured
+    return Effect.tap(ensured, (problem) => problem === null ? topics.storeRoute(topic, sourceTopic) : Effect.void)
+  }
+
+  #ensurePartition(topic: string, sourceTopic: string, partition: number): Effect.Effect<string | null, WireError> {
     const { beforeCreation, flow, topics } = this.#options
     const known = topics.targets.partitionsOf(topic)
     if (known > partition) return Effect.succeed(null)

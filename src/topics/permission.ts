@@ -15,9 +15,10 @@ import { findTargetId, listStoredRoutes } from "./targetIds.ts"
 
 /**
  * - management: treat the topic as the flow's own in any state, as the commands do that hand it to its clients and take it back.
+ * - limits: raise the configs that delete or reject records, in the states that permit "configs" (mergedTargets.ts).
  * - replacement: advise an operator to delete the topic, so that the flow fills it again.
  */
-export type TargetAction = TopicAction | "management" | "replacement"
+export type TargetAction = TopicAction | "management" | "limits" | "replacement"
 
 export interface PermissionRoute {
   readonly source: string
@@ -51,7 +52,7 @@ const APPENDING: ReadonlyArray<TargetAction> = ["records", "schemas", "replays"]
 const PERMITTED_TO_OTHERS: Readonly<Record<Exclude<TargetUse, "owned">, ReadonlyArray<TargetAction>>> = {
   // The offsets of such a topic are translated only for a failback (offsets/resume.ts).
   "two-way": [...APPENDING, "partitions", "groups"],
-  shared: [...APPENDING, "partitions"],
+  shared: [...APPENDING, "partitions", "limits"],
   // More partitions would send the applications' keys to other partitions.
   records: APPENDING,
   group: APPENDING,
@@ -67,6 +68,7 @@ export const suitsUse = (action: TargetAction, { use = "owned" }: Pick<Permissio
 
 const suitsState = (commands: Pick<FlowCommands, "may">, action: TargetAction, source: string): boolean => {
   if (action === "management") return true
+  if (action === "limits") return commands.may("configs", source)
   return commands.may(action === "replacement" ? "replays" : action, source)
 }
 

@@ -1,7 +1,17 @@
 /** The topic configs that decide which records a topic keeps or accepts, and how their values compare. Pure. */
 
 export const CLEANUP_POLICY = "cleanup.policy"
-const UNLIMITED = "9223372036854775807"
+export const FUTURE_LIMIT = "message.timestamp.after.max.ms"
+export const PAST_LIMIT = "message.timestamp.before.max.ms"
+/** Brokers before Kafka 3.6 have only this limit, for both directions. Kafka 4.0 has removed it. */
+export const DIFFERENCE_LIMIT = "message.timestamp.difference.max.ms"
+export const UNLIMITED = "9223372036854775807"
+
+export const isTimestampLimit = (name: string): boolean =>
+  name === FUTURE_LIMIT || name === PAST_LIMIT || name === DIFFERENCE_LIMIT
+
+/** The configs of a topic that onceover writes with its own clock, which may differ from the broker's. */
+export const ANY_TIMESTAMP = [FUTURE_LIMIT, PAST_LIMIT].map((name) => ({ name, value: UNLIMITED }))
 
 export interface TopicLimit {
   /** Too low a "retention" limit deletes records. Too low an "acceptance" limit rejects them. */
@@ -17,9 +27,9 @@ export const TOPIC_LIMITS: ReadonlyMap<string, TopicLimit> = new Map([
   ["delete.retention.ms", { kind: "retention", stock: "86400000" }],
   ["min.compaction.lag.ms", { kind: "retention", stock: "0" }],
   ["max.message.bytes", { kind: "acceptance", stock: "1048588" }],
-  ["message.timestamp.after.max.ms", { kind: "acceptance", stock: "3600000" }],
-  ["message.timestamp.before.max.ms", { kind: "acceptance", stock: UNLIMITED }],
-  ["message.timestamp.difference.max.ms", { kind: "acceptance", stock: UNLIMITED }]
+  [FUTURE_LIMIT, { kind: "acceptance", stock: "3600000" }],
+  [PAST_LIMIT, { kind: "acceptance", stock: UNLIMITED }],
+  [DIFFERENCE_LIMIT, { kind: "acceptance", stock: UNLIMITED }]
 ])
 
 const parsePolicies = (value: string): ReadonlyArray<string> => value.match(/\w+/g) ?? []

@@ -18,8 +18,6 @@ import { startMirrorMaker } from "../kit/mirrorMaker.ts"
 const mm2 = (fact: RegExp, why: string): Purpose => ({ only: "MirrorMaker 2", fact, why })
 const own = (fact: RegExp, why: string): Purpose => ({ only: "onceover", fact, why })
 
-const TIMESTAMPS =
-  "a limit of the source's clock would make the target refuse records; MirrorMaker 2 means to leave it out and misses its name"
 const DENY = "a DENY that would stop the mirror itself from writing is not copied, and is named"
 const PINNED = "topic.settings.pinned keeps what the target has set"
 const FROZEN = "a default of the source's brokers is their affair, and is not frozen into the topic"
@@ -35,8 +33,6 @@ const purposes: ReadonlyArray<Purpose> = [
     optional: true
   },
   own(/^topic __onceover_/, "onceover's own topics"),
-  mm2(/^setting east\.settings message\.timestamp\.after\.max\.ms=/, TIMESTAMPS),
-  own(/^setting east\.settings message\.timestamp\.after\.max\.ms=/, TIMESTAMPS),
   mm2(/^setting east\.pinned retention\.ms=/, PINNED),
   own(/^setting east\.pinned retention\.ms=222222$/, PINNED),
   mm2(/^setting east\.\S+ segment\.ms=/, FROZEN),

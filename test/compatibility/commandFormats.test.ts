@@ -204,6 +204,11 @@ describe("the control records of commands", () => {
     ])
   })
 
+  it("keep the bytes of a merged topic", () => {
+    assert.deepStrictEqual(Kinds.MergedTopicRecord.make(["sales"], "id"), [`["merged","sales"]`, "id"])
+    assert.deepStrictEqual(Kinds.NamedRouteRecord.make(["sales", "eu"], true), [`["named-route","sales","eu"]`, "true"])
+  })
+
   it("keep the bytes of a topic's cohort", () => {
     assert.deepStrictEqual(Kinds.TopicCohortRecord.make(["id"], "other"), [`["cohort","id"]`, "other"])
   })

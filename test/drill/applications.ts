@@ -8,7 +8,7 @@ import type { Oracle } from "./oracle/oracle.ts"
 import type { Log } from "./view.ts"
 import type { World } from "./world.ts"
 
-/** More than a broker's default message.timestamp.after.max.ms, which the source topics raise and the target topics do not. */
+/** More than a broker's default message.timestamp.after.max.ms, which the source topics raise and the file pins on the target. */
 const POISON_AHEAD_MS = 2 * 3_600_000
 export const TOPIC_CONFIGS = { "message.timestamp.after.max.ms": String(2 * POISON_AHEAD_MS) }
 const METADATA_TIMEOUT_MS = 30_000

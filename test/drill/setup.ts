@@ -202,6 +202,8 @@ export const renderFile = (setup: Setup, settings: Settings, { acls, bootstrap, 
         ? {}
         : { "group.id": `onceover-${name}-${String(settings["group.protocol"] ?? "share")}` },
       ...keepsNames(setup) ? { "replication.policy": "identity" } : {},
+      // Otherwise the copies would get the source's limit, and accept the poison records.
+      "topic.settings.pinned": { ".*": ["message.timestamp.after.max.ms"] },
       ...acls === undefined ? without(without(settings, "sync.acls"), "standby.read.only") : settings
     }))
   })

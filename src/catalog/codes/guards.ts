@@ -153,7 +153,7 @@ export const GUARD_FINDINGS = {
     ...RUN,
     severity: "note",
     about:
-      "By default, Kafka 4 rejects timestamps that are more than an hour ahead, and Kafka 3 accepts them. If your producers write such timestamps, raise the target's limit, or such a record blocks its partition."
+      "By default, Kafka 4 rejects timestamps that are more than an hour ahead, and Kafka 3 accepts them. The flow does not sync that limit for this topic. If your producers write such timestamps, raise the target's limit, or such a record blocks its partition."
   },
   "two-way-groups": {
     ...RUN,

@@ -419,19 +419,9 @@ export const importMm2 = (parsed: Mm2File): ImportDraft => {
   return file.style === "connector" ? importConnector(file, top) : importDedicated(file, top)
 }
 
-/** The replication factor is the only onceover default that can be less durable than MirrorMaker's. */
-const warnAboutReplicationFactor = (flows: ReadonlyArray<FlowDraft>): ReadonlyArray<string> => {
-  const names = flows.filter(({ section }) => !section.is("enabled", "false") && !section.has("replication.factor"))
-    .map(({ source, target }) => `${source}->${target}`).join(", ")
-  return names === "" ? [] : [
-    `${names}: replication.factor is not set, so new topics get the target's default.replication.factor. MirrorMaker 2 uses 2`
-  ]
-}
-
 /** The warnings to log when a MirrorMaker file is run directly. A setting that is not needed calls for no action, so only the YAML lists it. */
 export const listWarnings = (draft: ImportDraft, path: string): ReadonlyArray<string> => [
   ...draft.warnings,
   ...listIgnored(draft, "unsupported").map(({ from, why }) => `${from.key} is not applied: ${why}`),
-  ...listUnknown(draft).map((one) => locateProblem(path, one)),
-  ...warnAboutReplicationFactor(draft.flows)
+  ...listUnknown(draft).map((one) => locateProblem(path, one))
 ]

@@ -87,7 +87,7 @@ const describeDifferences = (draft: ImportDraft): string => {
     [defaults.length > 0, `Unless the file sets them: ${defaults.join(", ")}.`],
     [
       flows.some((flow) => !flow.has("replication.factor")),
-      "Unless replication.factor is set, new topics get the target's default.replication.factor (MirrorMaker: 2)."
+      "Unless replication.factor is set, new topics get at least 3 replicas, or one per broker (MirrorMaker: 2)."
     ],
     [
       flows.some(({ entries }) => entries.some(({ comment }) => comment?.startsWith(MM2_DEFAULT))),

@@ -23,7 +23,7 @@ import {
   internalTopic,
   tryDecode
 } from "../../kafka/admin/internalTopic.ts"
-import { exactly, keepLastValues } from "../../kafka/admin/requiredConfigs.ts"
+import { BROKER_TIMESTAMPS, exactly, keepLastValues } from "../../kafka/admin/requiredConfigs.ts"
 import { splitIntoChunks } from "../../kafka/admin/chunkRequests.ts"
 import { isRetriable, nowMs } from "../../kafka/wire/retry.ts"
 import { isTopicId, wasRecreated } from "../../kafka/wire/topicId.ts"
@@ -95,7 +95,8 @@ const WRITE_PERMITS = 1_024
 const SEGMENT_MS = 24 * 60 * 60 * 1_000
 export const CONTROL_CONFIGS = [
   keepLastValues("retention would delete its control records, such as a promotion"),
-  exactly("segment.ms", SEGMENT_MS)
+  exactly("segment.ms", SEGMENT_MS),
+  BROKER_TIMESTAMPS
 ]
 
 /**
@@ -276,7 +277,9 @@ class ControlTopic {
     return Effect.catchTag(Effect.as(work, true), "BrokerError", (error) =>
       Effect.suspend(() => {
         if (isRetriable(error)) return Effect.fail(error)
-        const advice = error.code === INVALID_TIMESTAMP ? ". Correct the clock of this machine or of the broker" : ""
+        const advice = error.code === INVALID_TIMESTAMP
+          ? ". Correct the clock of this machine or of the broker, or set message.timestamp.type=LogAppendTime on that topic"
+          : ""
         const reason =
           `the topic ${this.#name} on "${this.#options.target.name}" cannot be used: ${error.message}${advice}`
         if (this.problem === null) {

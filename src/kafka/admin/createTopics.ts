@@ -1,8 +1,8 @@
 /**
  * Creates topics and adds partitions. Every CreateTopics request is built here.
  *
- * - A new topic does not inherit weak durability from the cluster: unclean leader election is off, and from three
- *   replicas on `min.insync.replicas` is at least 2. A higher cluster default is kept.
+ * - A new topic does not inherit weak durability from the cluster: it has three replicas if there are that many brokers, unclean
+ *   leader election is off, and from three replicas on `min.insync.replicas` is at least 2. A higher cluster default is kept.
  * - A config that the cluster rejects is left out and reported, and the topic is still created. A caller that depends
  *   on a config must read it back.
  * - A topic that another client creates at the same time counts as existing.
@@ -46,9 +46,9 @@ export interface TopicSpec {
 }
 
 export interface CreateOptions {
-  /** -1: the cluster's default. */
+  /** -1: the cluster's default, but at least three replicas, or one for each broker. */
   readonly replicas: number
-  /** Accept fewer replicas if the cluster has fewer brokers. */
+  /** Accept fewer replicas, also than the cluster's default, if the cluster has fewer brokers. */
   readonly orFewer?: boolean
   /** Set `min.insync.replicas` on the topic even if the cluster's default is safe. */
   readonly pinMinIsr?: boolean
@@ -65,6 +65,8 @@ export interface CreateResult {
   /** The new topic's effective configs. Empty before Kafka 2.4 and without the DESCRIBE_CONFIGS ACL. */
   readonly effective: ConfigValues
 }
+
+export const DEFAULT_REPLICATION = -1
 
 const CONTROLLER = { kind: "controller" } as const
 const TIMEOUT_MS = 30_000
@@ -164,31 +166,45 @@ export const readTopicDefaults = Effect.fnUntraced(function*(cluster: Cluster, u
   return valuesOf([...outcomes.values()].flatMap(({ response }) => response?.configs ?? []))
 })
 
+/**
+ * What a topic with this many replicas would get from the cluster. `expected` is its replication factor, or -1 if that is unknown.
+ * `requested` is the one to send.
+ */
+const readClusterDefaults = Effect.fnUntraced(
+  function*(cluster: Cluster, topics: ReadonlyArray<TopicSpec>, replicas: number) {
+    const broker = yield* describeBrokerConfigs(cluster, [MIN_ISR, "default.replication.factor"])
+    const minIsr = broker?.get(MIN_ISR)
+    const expected = replicas > 0 ? replicas : Number(broker?.get("default.replication.factor") ?? -1)
+    const version = yield* cluster.retrying(cluster.negotiate(CONTROLLER, createTopicsApi), { destination: CONTROLLER })
+      .pipe(Effect.catchTag("UnsupportedError", () => Effect.succeed(0)))
+    if (version < DEFAULTS_VERSION) {
+      const requested = expected > 0 ? expected : Math.min(SAFE_REPLICAS, (yield* cluster.brokers).length)
+      return { minIsr, expected: requested, requested }
+    }
+    if (replicas > 0 && minIsr !== undefined) return { minIsr, expected, requested: replicas }
+    // A validation returns the controller's defaults, and needs no cluster ACL. Several names, as one may be rejected.
+    const samples = topics.slice(0, 3).map(({ name }) => ({ name, partitions: 1 }))
+    const outcomes = yield* requestCreate(cluster, samples, replicas, true)
+    const sample = outcomes.values().find(({ response }) => (response?.replicationFactor ?? -1) > 0)?.response
+    return {
+      minIsr: minIsr ?? valuesOf(sample?.configs ?? []).get(MIN_ISR),
+      expected: sample?.replicationFactor ?? expected,
+      requested: replicas
+    }
+  }
+)
+
 /** The replication factor to request and the configs that make a topic durable on this cluster. */
 const planDurability = Effect.fnUntraced(
   function*(cluster: Cluster, topics: ReadonlyArray<TopicSpec>, { pinMinIsr = false, replicas }: CreateOptions) {
     const configs: Array<TopicConfig> = [{ name: UNCLEAN_ELECTION, value: "false" }]
     if (replicas > 0 && replicas < SAFE_REPLICAS) return { replicas, configs }
-    const broker = yield* describeBrokerConfigs(cluster, [MIN_ISR, "default.replication.factor"])
-    let inherited = broker?.get(MIN_ISR)
-    let expected = replicas > 0 ? replicas : Number(broker?.get("default.replication.factor") ?? -1)
-    const version = yield* cluster.retrying(cluster.negotiate(CONTROLLER, createTopicsApi), { destination: CONTROLLER })
-      .pipe(Effect.catchTag("UnsupportedError", () => Effect.succeed(0)))
-    if (version < DEFAULTS_VERSION) {
-      replicas = expected = expected > 0 ? expected : Math.min(SAFE_REPLICAS, (yield* cluster.brokers).length)
-    } else if (replicas < 0 || inherited === undefined) {
-      // A validation returns the controller's defaults, and needs no cluster ACL. Several names, as one may be rejected.
-      const samples = topics.slice(0, 3).map(({ name }) => ({ name, partitions: 1 }))
-      const outcomes = yield* requestCreate(cluster, samples, replicas, true)
-      const sample = outcomes.values().find(({ response }) => (response?.replicationFactor ?? -1) > 0)?.response
-      inherited ??= valuesOf(sample?.configs ?? []).get(MIN_ISR)
-      expected = sample?.replicationFactor ?? expected
-    }
-    const [clusterMin, safeMin] = [Number(inherited ?? 1), safeMinIsr(expected)]
+    const { expected, minIsr, requested } = yield* readClusterDefaults(cluster, topics, replicas)
+    const [clusterMin, safeMin] = [Number(minIsr ?? 1), safeMinIsr(expected)]
     if (safeMin > 1 && (clusterMin < safeMin || pinMinIsr)) {
       configs.push({ name: MIN_ISR, value: String(Math.max(clusterMin, safeMin)) })
     }
-    return { replicas, configs }
+    return { replicas: requested, configs }
   }
 )
 
@@ -265,6 +281,26 @@ const createWith = Effect.fnUntraced(
   }
 )
 
+/**
+ * The replication factors to try, in order. Metadata lists only live brokers, but KRaft also places replicas on brokers that are
+ * down. So the live count is the lower bound, and the controller decides.
+ */
+const listReplicaCounts = Effect.fnUntraced(
+  function*(cluster: Cluster, topics: ReadonlyArray<TopicSpec>, { orFewer = false, replicas }: CreateOptions) {
+    if (replicas !== DEFAULT_REPLICATION && !orFewer) return [replicas]
+    const live = Math.max(1, (yield* cluster.retrying(cluster.brokers)).length)
+    const countDown = (most: number): ReadonlyArray<number> => {
+      const first = Math.min(most, live + SAFE_REPLICAS - 1)
+      return Array.from({ length: first - Math.min(first, live) + 1 }, (_, n) => first - n)
+    }
+    if (replicas !== DEFAULT_REPLICATION) return countDown(replicas)
+    const { expected } = yield* readClusterDefaults(cluster, topics, DEFAULT_REPLICATION)
+    if (orFewer) return countDown(Math.max(SAFE_REPLICAS, expected))
+    // The default comes last in any case, because a broker's policy may allow nothing else.
+    return [...countDown(SAFE_REPLICAS).filter((count) => count > Math.max(1, expected)), DEFAULT_REPLICATION]
+  }
+)
+
 /** Returns a result for every topic. */
 export const createTopics = Effect.fnUntraced(function*(
   cluster: Cluster,
@@ -272,14 +308,12 @@ export const createTopics = Effect.fnUntraced(function*(
   options: CreateOptions
 ): Effect.fn.Return<ReadonlyMap<string, CreateResult>, WireError> {
   const results = new Map<string, CreateResult>()
-  // Metadata lists only live brokers, but KRaft also places replicas on brokers that are down. So the live count is
-  // the lower bound, and the controller decides.
-  const live = options.orFewer === true ? Math.max(1, (yield* cluster.retrying(cluster.brokers)).length) : Infinity
-  let replicas = Math.min(options.replicas, live + SAFE_REPLICAS - 1)
-  for (let pending = topics; pending.length > 0; replicas--) {
+  const counts = topics.length === 0 ? [] : yield* listReplicaCounts(cluster, topics, options)
+  let pending = topics
+  for (const [n, replicas] of counts.entries()) {
     // Validate a count that may be too high. Kafka 3.3 stores the configs of a rejected creation, so the topic would
     // get this attempt's min.insync.replicas with the next attempt's fewer replicas.
-    const isUncertain = replicas > live && options.validateOnly !== true
+    const isUncertain = n < counts.length - 1 && options.validateOnly !== true
     const trial = new Map(
       isUncertain ? yield* createWith(cluster, pending, { ...options, replicas, validateOnly: true }) : []
     )
@@ -288,8 +322,9 @@ export const createTopics = Effect.fnUntraced(function*(
     for (const [name, result] of [...trial, ...created]) results.set(name, result)
     pending = pending.filter(({ name }) => {
       const error = results.get(name)?.error ?? null
-      return replicas > live && error !== null && !isRetriable(error) && error.class !== "authorization"
+      return error !== null && !isRetriable(error) && error.class !== "authorization"
     })
+    if (pending.length === 0) break
   }
   return results
 })

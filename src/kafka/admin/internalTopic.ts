@@ -13,7 +13,13 @@ import { EARLIEST, LATEST } from "../wire/messages/listOffsets.ts"
 import { ProtocolError } from "../wire/protocol/bytes.ts"
 import { LEADER_NOT_AVAILABLE, NONE, OFFSET_OUT_OF_RANGE } from "../wire/protocol/errorCodes.ts"
 import { isRetriable, nowMs } from "../wire/retry.ts"
-import { type CreateOptions, type CreateResult, createTopics, SAFE_REPLICAS, type TopicSpec } from "./createTopics.ts"
+import {
+  type CreateOptions,
+  type CreateResult,
+  createTopics,
+  DEFAULT_REPLICATION,
+  type TopicSpec
+} from "./createTopics.ts"
 import type { TopicConfig } from "./describeConfigs.ts"
 import { requestOffsets } from "./listOffsets.ts"
 import { partitionName } from "../wire/partitionName.ts"
@@ -59,13 +65,13 @@ export const awaitCreatedTopic = Effect.fnUntraced(function*(cluster: Cluster, n
     ))
 })
 
-/** Creates a topic, by default with three replicas if the cluster has that many brokers. Retries retriable errors. */
+/** Creates a topic, with fewer replicas than wanted if the cluster has fewer brokers. Retries retriable errors. */
 export const createInternalTopic = (
   cluster: Cluster,
   topic: TopicSpec,
   options: Partial<CreateOptions> = {}
 ): Effect.Effect<CreateResult, WireError> =>
-  createTopics(cluster, [topic], { replicas: SAFE_REPLICAS, orFewer: true, ...options }).pipe(
+  createTopics(cluster, [topic], { replicas: DEFAULT_REPLICATION, orFewer: true, ...options }).pipe(
     Effect.flatMap((results) => {
       const result = results.get(topic.name)
       if (result === undefined) return Effect.die(`createTopics returned no result for ${topic.name}`)
@@ -79,7 +85,7 @@ export const ensureInternalTopic = Effect.fnUntraced(function*(
   cluster: Cluster,
   name: string,
   configs: ReadonlyArray<TopicConfig>,
-  replicas = SAFE_REPLICAS
+  replicas = DEFAULT_REPLICATION
 ): Effect.fn.Return<TopicMetadata, WireError> {
   const existing = yield* findTopic(cluster, name)
   if (existing !== undefined) return existing

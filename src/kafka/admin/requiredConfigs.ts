@@ -43,5 +43,5 @@ export const keepLastValues = (risk: string): RequiredConfig => ({
 /** The broker frees trimmed records by whole segments. */
 export const SMALL_SEGMENTS = exactly("segment.bytes", 64 * 1024 * 1024)
 
-/** For records without a client timestamp, which a broker then cannot reject because of clock skew. */
+/** The broker then ignores the client's timestamps, so it cannot reject a record because of clock skew. */
 export const BROKER_TIMESTAMPS = exactly("message.timestamp.type", "LogAppendTime")

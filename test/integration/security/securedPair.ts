@@ -19,25 +19,27 @@ import { call, connect, disconnect, KafkaConsumer, type Message, TO_THE_END } fr
 import { login, requireScram, runKafkaTools, toProperties } from "../../kit/scram.ts"
 import { until } from "../../kit/until.ts"
 
-const startSecured = (name: string, version: string, isOpenByDefault: boolean) =>
+const startSecured = (name: string, version: string, isOpenByDefault: boolean, brokers = 1) =>
   startCluster({
     name: `secured-${name}`,
     version,
+    brokers,
     listeners: [{ name: "SASL", protocol: "SASL_PLAINTEXT" }],
     properties: {
       ...usesZooKeeper(version) ? zooKeeperAuthorizer : authorizer,
       "super.users": "User:ANONYMOUS;User:admin",
       "allow.everyone.if.no.acl.found": String(isOpenByDefault),
+      "default.replication.factor": "1",
       ...requireScram("SASL")
     }
   })
 
 export const startSecuredPair = async (
-  { eastVersion = versions.kafkaOld, westVersion = versions.kafka, isOpenByDefault = false } = {}
+  { eastVersion = versions.kafkaOld, westVersion = versions.kafka, isOpenByDefault = false, westBrokers = 1 } = {}
 ) => {
   const [east, west] = await Promise.all([
     startSecured("east", eastVersion, isOpenByDefault),
-    startSecured("west", westVersion, isOpenByDefault)
+    startSecured("west", westVersion, isOpenByDefault, westBrokers)
   ])
   // A broker loads its group coordinator at the first request, and a consumer reports the errors of that time.
   for (const cluster of [east, west]) await asSuperUser(cluster, (admin) => readGroupOperations(admin, "first"))

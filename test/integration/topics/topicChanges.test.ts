@@ -95,7 +95,7 @@ for (const mode of ["share", "consumer"] as const) {
       assert.strictEqual(there.get("cleanup.policy"), "compact,delete")
       assert.strictEqual(there.get("segment.ms"), "3600000")
       assert.notStrictEqual(there.get("retention.ms"), "7200000")
-      assert.notStrictEqual(there.get("message.timestamp.after.max.ms"), "9000000")
+      assert.strictEqual(there.get("message.timestamp.after.max.ms"), "9000000")
       assert.strictEqual(there.get("unclean.leader.election.enable"), "false")
     })
 

@@ -56,6 +56,8 @@ const plan = (
     full: null,
     copied: new Set(),
     earlierTopics: [],
+    outlivingTopics: [],
+    mayBeOpen: false,
     ...more
   })
 

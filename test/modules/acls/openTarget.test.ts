@@ -117,3 +117,77 @@ describe("on a target that is open by default", () => {
       })
   )
 })
+
+describe("with default settings, on a target that is open by default", () => {
+  const PREFIX = "ALLOW billing READ topic ord*"
+  const DEAD_LETTERS = { "on.record.refused": "deadletter", "errors.deadletterqueue.topic.name": "dead" }
+  const OWN = ["dead", ...["control", "ledger", "offsets", "history"].map((kind) => `__onceover_${kind}_flow`)]
+
+  itVirtual(
+    "a prefix protects the copy, the dead letters and the internal topics, and keeps its readers",
+    () =>
+      Effect.gen(function*() {
+        const { clusters, mirror, readers, sync, west } = yield* makeWorld(DEAD_LETTERS, PREFIX)
+        const existing: Array<string> = []
+        west.reject = ({ principal, resourceName }) => {
+          if (principal === "User:ANONYMOUS" && clusters.values(resourceName).length > 0) existing.push(resourceName)
+          return 0
+        }
+        yield* mirror
+        yield* sync()
+        assert.deepStrictEqual([readers(), existing], ["ANONYMOUS,billing", []])
+        for (const topic of OWN) assert.strictEqual(readers(topic), "ANONYMOUS", topic)
+        assert.isTrue(west.allows("outsider DESCRIBE topic __onceover_control_flow"))
+      })
+  )
+
+  itVirtual.each(
+    [
+      ["a copy", {}, "orders"],
+      ["the copy of a flow without failovers", { "failover.enabled": false }, "orders"],
+      ["a routed topic", {
+        transforms: "route",
+        "transforms.route.type": "RegexRouter",
+        "transforms.route.regex": ".*",
+        "transforms.route.replacement": "all"
+      }, "all"]
+    ] as const
+  )("%s is closed once the source protects its topic", ([, flow, copy]) =>
+    Effect.gen(function*() {
+      const { clusters, east, readers, west } = yield* makeWorld({
+        ...flow,
+        ...DEAD_LETTERS,
+        "sync.topic.acls.interval.seconds": 1
+      })
+      yield* clusters.run
+      yield* clusters.until("the copy", () => clusters.values(copy).length > 0)
+      assert.isEmpty(west.list())
+      east.add(PREFIX)
+      yield* clusters.until("the ACLs", () => [copy, ...OWN].every((topic) => !readers(topic).includes("outsider")))
+    }))
+
+  itVirtual("a dead-letter topic that cannot be protected is not created", () =>
+    Effect.gen(function*() {
+      const { clusters, mirror, west } = yield* makeWorld(DEAD_LETTERS, PREFIX)
+      west.reject = () => CLUSTER_AUTHORIZATION_FAILED
+      yield* mirror
+      assert.isFalse(clusters.west.state.topics.has("dead"))
+      assert.match(clusters.lines.join("\n"), /dead-letter topic dead may be open.*Allow the mirror's principal ALL on/)
+    }))
+
+  itVirtual("a dead-letter topic that existed keeps its readers, and is reported", () =>
+    Effect.gen(function*() {
+      const { clusters, readers } = yield* makeWorld(DEAD_LETTERS, PREFIX)
+      clusters.west.createTopic("dead")
+      yield* clusters.run
+      yield* clusters.until("the report", () => clusters.lines.some((line) => line.includes("topic dead may be open")))
+      assert.include(readers("dead"), "outsider")
+    }))
+
+  itVirtual("a flow whose ACL sync is turned off creates no ACL", () =>
+    Effect.gen(function*() {
+      const { clusters, mirror, west } = yield* makeWorld({ "sync.topic.acls.enabled": false }, PREFIX)
+      yield* mirror
+      assert.deepStrictEqual([west.list(), clusters.values("orders")], [[], ["secret"]])
+    }))
+})

@@ -71,7 +71,7 @@ describe("remedies", () => {
 
 it.live("status gives the command that skips a blocking record a line of its own", () =>
   Effect.gen(function*() {
-    const world = yield* makeFlowWorld()
+    const world = yield* makeFlowWorld({ "topic.settings.pinned": { ".*": ["message.timestamp.after.max.ms"] } })
     world.east.createTopic("orders")
     world.west.configure("broker", "", { "message.timestamp.after.max.ms": "3600000" })
     world.east.append("orders", 0, [{ value: "a", timestampMs: Date.now() + 86_400_000 }])

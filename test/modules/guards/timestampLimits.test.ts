@@ -53,21 +53,26 @@ describe("timestamp configs of a target topic", () => {
   })
 })
 
-itVirtual("check predicts the note for a topic that the flow has yet to create", () =>
-  Effect.gen(function*() {
-    const world = yield* makeFlowWorld()
-    world.east.configure("broker", "", { "message.timestamp.after.max.ms": NONE })
-    world.east.createTopic("orders")
-    const predict = (flow = {}) =>
-      Effect.map(world.check(flow), ({ flows }) =>
-        flows[0]!.warnings.filter((line) => line.includes("rejects timestamps")))
-    assert.isEmpty(yield* predict({ "config.properties.exclude": ["min.insync.replicas"] }))
-    const predicted = yield* predict()
-    assert.lengthOf(predicted, 1)
-    yield* world.runAs({}, { untilCaughtUp: true })
-    assert.include(world.lines, `Info ${predicted[0]}`)
+itVirtual(
+  "check predicts the note for a topic that the flow has yet to create without the limit",
+  () =>
+    Effect.gen(function*() {
+      const world = yield* makeFlowWorld({ "config.properties.exclude": ["message.timestamp.*"] })
+      world.east.configure("broker", "", { "message.timestamp.after.max.ms": NONE })
+      world.east.createTopic("orders")
+      const predict = (flow = {}) =>
+        Effect.map(
+          world.check(flow),
+          ({ flows }) => flows[0]!.warnings.filter((line) => line.includes("rejects timestamps"))
+        )
+      assert.isEmpty(yield* predict({ "config.properties.exclude": ["min.insync.replicas"] }))
+      const predicted = yield* predict()
+      assert.lengthOf(predicted, 1)
+      yield* world.runAs({}, { untilCaughtUp: true })
+      assert.include(world.lines, `Info ${predicted[0]}`)
 
-    const [, name = "", value = ""] = /--add-config log\.(\S+)=(\d+)$/.exec(predicted[0] ?? "") ?? []
-    world.west.configure("broker", "", { [name]: value })
-    assert.isEmpty(yield* predict())
-  }))
+      const [, name = "", value = ""] = /--add-config log\.(\S+)=(\d+)$/.exec(predicted[0] ?? "") ?? []
+      world.west.configure("broker", "", { [name]: value })
+      assert.isEmpty(yield* predict())
+    })
+)

@@ -65,6 +65,19 @@ it("a timestamp is named with the config that excludes it", () => {
   assert.include(message(32, { "message.timestamp.difference.max.ms": "9" }), "difference.max.ms (9)")
 })
 
+it("a timestamp that only the broker's clock excludes is not blamed on the limit of the other direction", () => {
+  const configs = {
+    "message.timestamp.before.max.ms": "9223372036854775807",
+    "message.timestamp.after.max.ms": "3600000"
+  }
+  const advice = message(32, configs, { sent: { timestamp: 1_799_999_999_000n } })
+  assert.match(
+    advice,
+    /by the broker's clock.*Correct the broker's clock, or raise message\.timestamp\.after\.max\.ms of/
+  )
+  assert.notInclude(advice, "before.max.ms")
+})
+
 it("a missing key is blamed only on a compacted topic, and on transforms only if they removed it", () => {
   const compact = { "cleanup.policy": "compact,delete" }
   const source = rec(812, VALUE, null)

@@ -7,6 +7,8 @@ const DEFAULT = 5
 const OF_TOPIC = 1
 const DYNAMIC_BROKER = 3
 const STATIC_BROKER = 4
+const DAY = "86400000"
+const TIMESTAMPS = "message\\.timestamp\\..*"
 
 const setting = (name: string, value: string, configSource = OF_TOPIC, more: Partial<DescribedConfig> = {}) => ({
   name,
@@ -72,7 +74,6 @@ describe("the config changes for a target topic", () => {
 })
 
 describe("a limit of a target topic", () => {
-  const DAY = "86400000"
   const WEEK = "604800000"
   const YEAR = "31536000000"
   /** The source inherits its value. `fallback`: the target cluster's default. */
@@ -122,8 +123,27 @@ describe("a limit of a target topic", () => {
 
   it("is at least the highest of several sources", () => {
     const { common } = mergeConfigs([[setting("retention.ms", DAY)], [setting("retention.ms", YEAR)]])
-    assert.deepStrictEqual(configsAtCreation(common, "all", rules()), [{ name: "retention.ms", value: YEAR }])
+    assert.deepStrictEqual(configsAtCreation(common, "all", rules({ settingsExclude: [TIMESTAMPS] })), [{
+      name: "retention.ms",
+      value: YEAR
+    }])
     assert.deepStrictEqual(changes(common, [setting("retention.ms", "-1")]), [])
+  })
+})
+
+describe("the timestamp limits of a target topic", () => {
+  const [AFTER, DIFFERENCE] = ["message.timestamp.after.max.ms", "message.timestamp.difference.max.ms"]
+
+  it("follow a source before Kafka 3.6 under the target's own names", () => {
+    assert.deepStrictEqual(changes([setting(DIFFERENCE, DAY)], [setting(AFTER, "3600000", DEFAULT)]), [
+      `${AFTER}=${DAY}`
+    ])
+  })
+
+  it("are lifted on a target before Kafka 3.6, whose limit also rejects a backlog", () => {
+    assert.deepStrictEqual(changes([setting(AFTER, DAY)], [setting(DIFFERENCE, DAY, STATIC_BROKER)]), [
+      `${DIFFERENCE}=9223372036854775807`
+    ])
   })
 })
 
@@ -136,7 +156,7 @@ describe("the configs of a new target topic", () => {
       setting("segment.ms", "7")
     ]
     const with_ = rules({
-      settingsExclude: ["min\\.insync\\.replicas"],
+      settingsExclude: ["min\\.insync\\.replicas", TIMESTAMPS],
       settingsPinned: new Map([[".*", ["segment\\.ms"]]])
     })
     assert.deepStrictEqual(configsAtCreation(source, "east.t", with_), [{ name: "cleanup.policy", value: "compact" }])

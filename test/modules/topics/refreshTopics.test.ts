@@ -79,6 +79,7 @@ const bench = Effect.gen(function*() {
           (topic, setting) => void refusals.push(`${topic} ${setting}`)
         ),
         planRecords: () => Effect.succeed([]),
+        findUnsafe: () => Effect.succeed([]),
         onMapping: (topics) => {
           places = topics
         }

@@ -64,4 +64,21 @@ describe("a routed topic", () => {
       yield* world.runAs({}, { untilCaughtUp: true })
       assert.deepStrictEqual(configs(world, "elsewhere", "retention.ms"), ["-1"])
     }))
+
+  itVirtual("that a module names gets the longer retention of a later source", () =>
+    Effect.gen(function*() {
+      const world = yield* makeFlowWorld({
+        "sync.topic.configs.interval.seconds": 1,
+        transforms: "away",
+        "transforms.away.type": "module",
+        "transforms.away.path": fileURLToPath(new URL("../../fixtures/sendsAway.ts", import.meta.url))
+      })
+      yield* world.run
+      for (const [topic, ms] of [["orders", "86400000"], ["old-orders", "-1"]] as const) {
+        world.east.createTopic(topic, { settings: { "retention.ms": ms } })
+        world.append(topic, 0, topic)
+        yield* world.until("the record", () => world.values("elsewhere").includes(topic))
+        yield* world.until("the retention", () => configs(world, "elsewhere", "retention.ms")[0] === ms)
+      }
+    }))
 })

@@ -39,6 +39,7 @@ const refresh = Effect.fnUntraced(function*(from: Embedded, to: Embedded, settin
     creation: null,
     log: () => {},
     planRecords: () => Effect.succeed([]),
+    findUnsafe: () => Effect.succeed([]),
     onMapping: () => {}
   })
 }, Effect.scoped)

@@ -8,6 +8,7 @@ import { describeConfigChange, makeConfigRules } from "../../../topics/configs.t
 import { readConfigHistories } from "../../../sync/configHistory.ts"
 import { planConfigs } from "../../../sync/configPlan.ts"
 import { findManagedTargets } from "../../../topics/managedTargets.ts"
+import { findMergedTargets } from "../../../topics/mergedTargets.ts"
 
 /** `changes`: one message for each change that `run` would make on the target. `problems`: the checks that could not be completed. */
 export const checkControl = Effect.fnUntraced(function*(context: CheckContext) {
@@ -18,8 +19,10 @@ export const checkControl = Effect.fnUntraced(function*(context: CheckContext) {
   const problems: Array<string> = []
   if (flow.control.syncSettings) {
     const existing = [...own.topics.filter((topic) => exists(topic.target)), ...own.routed]
+    const merged = yield* findMergedTargets(flow.name, clusters.target, controlLog.cached(), { managed: existing })
     const found = yield* planConfigs({
       ...clusters,
+      merged: merged.roles,
       topics: () => existing,
       histories: yield* readConfigHistories(flow, clusters, controlLog.cached(), existing),
       rules: makeConfigRules(flow.control)

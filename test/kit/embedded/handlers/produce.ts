@@ -72,11 +72,13 @@ const keysError = (state: ClusterState, topic: Topic, batch: BatchView): number 
 /** Applies only if the broker sets the limit, because tests mix virtual and real time. */
 const isTooFarAhead = ({ nowMs, state }: Request, topic: Topic, batch: BatchView): boolean =>
   inheritedBy(state, "topic", "message.timestamp.after.max.ms") !== undefined &&
-  Number(batch.maxTimestamp) > nowMs + numberOf(state, "topic", topic.name, "message.timestamp.after.max.ms")
+  Number(batch.maxTimestamp) >
+    nowMs + state.clockSkewMs + numberOf(state, "topic", topic.name, "message.timestamp.after.max.ms")
 
 const isTooOld = ({ nowMs, state }: Request, topic: Topic, batch: BatchView): boolean =>
   batch.baseTimestamp >= 0 &&
-  nowMs - Number(batch.baseTimestamp) > numberOf(state, "topic", topic.name, "message.timestamp.before.max.ms")
+  nowMs + state.clockSkewMs - Number(batch.baseTimestamp) >
+    numberOf(state, "topic", topic.name, "message.timestamp.before.max.ms")
 
 /** Applies only if the broker sets the interval, because tests mix virtual and real time. */
 const sweepProducers = ({ nowMs, state }: Request, { log }: Partition): void => {
@@ -127,7 +129,8 @@ const write = (call: Request, topic: Topic, partition: Partition, records: Buffe
   if (checked.batch.isTransactional && request.transactionalId === null) {
     return failed(TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
   }
-  if (isTooFarAhead(call, topic, checked.batch) || isTooOld(call, topic, checked.batch)) {
+  const keepsTimestamps = settingOf(state, "topic", topic.name, "message.timestamp.type") === "CreateTime"
+  if (keepsTimestamps && (isTooFarAhead(call, topic, checked.batch) || isTooOld(call, topic, checked.batch))) {
     return failed(code.INVALID_TIMESTAMP, "The timestamp is out of range")
   }
   const keys = keysError(state, topic, checked.batch)

@@ -71,6 +71,8 @@ export interface ClusterState {
   /** By id. */
   readonly fetchSessions: Map<number, FetchSession>
   lastFetchSession: number
+  /** How far the clock by which the brokers judge a record's timestamp is ahead of the clients'. */
+  clockSkewMs: number
   /** Settings that were set, by resource ("topic:orders", "broker:", "group:g"). */
   readonly settings: Map<string, Map<string, string>>
   /** Coordinators that were moved by hand: "group:id", "transaction:id". */
@@ -96,6 +98,7 @@ export const newState = (options: ModelOptions): ClusterState => {
     options,
     clusterId: options.clusterId,
     brokers,
+    clockSkewMs: 0,
     topics: new Map(),
     topicsById: new Map(),
     transactions: new Map(),

@@ -30,7 +30,11 @@ const hangTransaction = Effect.fnUntraced(function*({ east }: World) {
 
 describe.each(["share", "consumer"])("in %s mode", (protocol) => {
   const startStandby = Effect.fnUntraced(function*() {
-    const world = yield* makeRecoveryWorld([], { "group.protocol": protocol, "on.source.gap": "continue" })
+    const world = yield* makeRecoveryWorld([], {
+      "group.protocol": protocol,
+      "on.source.gap": "continue",
+      "topic.settings.pinned": { orders: [OLD_LIMIT] }
+    })
     const awaitVerdict = yield* watchVerdict(world)
     yield* awaitVerdict(true)
     return { ...world, awaitVerdict }

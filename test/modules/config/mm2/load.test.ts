@@ -157,21 +157,8 @@ describe("a MirrorMaker 2 file as the configuration", () => {
   it.effect("warns about a setting whose loss matters, and not about one that is not needed", () =>
     Effect.gen(function*() {
       const { config } = yield* load("listeners = http://:1\nerrors.tolerance = all\n")
-      assert.strictEqual(config?.warnings.length, 2)
+      assert.strictEqual(config?.warnings.length, 1)
       assert.match(config?.warnings[0] ?? "", /^errors\.tolerance is not applied: /)
       assert.notInclude(config?.warnings.join(), "listeners")
-    }))
-
-  it.effect("warns that new topics may get fewer replicas, unless the file sets replication.factor", () =>
-    Effect.gen(function*() {
-      const BOTH = "west->east.enabled = true\n"
-      const warnings = (lines: string) =>
-        Effect.map(load(lines), ({ config }) => config?.warnings.filter((line) => /replication\.factor/.test(line)))
-      assert.match(
-        (yield* warnings(BOTH))?.join() ?? "",
-        /^east->west, west->east: .*default\.replication\.factor.* 2$/
-      )
-      assert.match((yield* warnings(`${BOTH}east->west.replication.factor = 2\n`))?.join() ?? "", /^west->east: /)
-      for (const factor of ["2", "-1"]) assert.deepStrictEqual(yield* warnings(`replication.factor = ${factor}\n`), [])
     }))
 })

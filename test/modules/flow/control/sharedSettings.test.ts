@@ -43,7 +43,7 @@ const RELEASED_DEFAULTS = {
   "errors.deadletterqueue.topic.name": "",
   "errors.deadletterqueue.content": "record",
   "sync.topic.configs.enabled": "true",
-  "config.properties.exclude": "sha256:fe3828cae73f3bd4",
+  "config.properties.exclude": "sha256:ba3772524d030864",
   "use.defaults.from": "target",
   "topic.settings.pinned": "",
   "sync.topic.acls.enabled": "true",

@@ -153,11 +153,11 @@ describe("output topics", () => {
       assert.match((yield* ensureTopics(cluster, topics, 3)).get("out")?.message ?? "", /INVALID_REPLICATION_FACTOR/)
     }))
 
-  it.live.each([{ denied: false, replicas: 2 }, { denied: true, replicas: 3 }])(
+  it.live.each([{ denied: false, replicas: 4 }, { denied: true, replicas: 3 }])(
     "get $replicas replicas for -1 on brokers that reject it (broker configs denied: $denied)",
     ({ denied, replicas }) =>
       Effect.gen(function*() {
-        const { cluster, durability, embedded } = yield* target(3, { "default.replication.factor": "2" })
+        const { cluster, durability, embedded } = yield* target(4, { "default.replication.factor": "4" })
         const requested: Array<number> = []
         embedded.faults((passing) => {
           if (passing.apiKey === createTopicsApi.key) {
