@@ -26,11 +26,12 @@ export const takeOver = (
   { importMm2Offsets }: ImportCode,
   config: ResolvedConfig,
   stores: ReadonlyArray<OffsetStore>,
-  report: (line: string) => void
+  report: (line: string) => void,
+  options?: { readonly isForYaml: boolean }
 ): Effect.Effect<OffsetImport["deferred"], FlowStopped> =>
   stores.length === 0
     ? Effect.succeed([])
-    : Effect.map(importMm2Offsets(config, stores), ({ deferred, imported }) => {
+    : Effect.map(importMm2Offsets(config, stores, options), ({ deferred, imported }) => {
       for (const { flow, offsetsTopic, partitions, reason } of imported) {
         report(
           reason === null
@@ -57,7 +58,8 @@ const importMm2 = Effect.fnUntraced(function*({ file, out, ...args }: ImportArgs
   const config = yield* loadFile(file, io)
   const stores = yield* readOffsetStores(file, config.flows)
   const work = Effect.gen(function*() {
-    const [deferred] = yield* takeOver(yield* io.pipeline, config, stores, (step) => printError(io, step))
+    const report = (step: string) => printError(io, step)
+    const [deferred] = yield* takeOver(yield* io.pipeline, config, stores, report, { isForYaml: true })
     return deferred === undefined ||
       (yield* new Unavailable({ what: `flow ${deferred.flow}: ${deferred.error.message}` }))
   })

@@ -125,6 +125,7 @@ interface Parsed {
   readonly lookalikes: ReadonlyArray<ConfigProblem>
   /** Settings that have no effect, for the log. */
   readonly warnings: ReadonlyArray<string>
+  /** Set only for a file of MirrorMaker 2. */
   readonly consumerChanges?: ReadonlyArray<string>
   /** Converts problems of the tree into all problems of the file, with the file's own key names and line numbers. */
   readonly locate: (problems: ReadonlyArray<ConfigProblem>) => ReadonlyArray<ConfigProblem>
@@ -207,7 +208,7 @@ const resolveParsed = Effect.fnUntraced(
     if (inFlows.length > 0) return yield* fail(explain(inFlows))
     const config = {
       ...resolution.config,
-      ...parsed.consumerChanges && { consumerChanges: parsed.consumerChanges },
+      ...parsed.consumerChanges && { isMirrorMakerFile: true, consumerChanges: parsed.consumerChanges },
       warnings: [...lookalikes.map((p) => locateProblem(path, p)), ...warnings, ...resolution.config.warnings]
     }
     if (files.size === 0) return config

@@ -80,6 +80,8 @@ export interface ResolvedConfig {
   readonly shutdownTimeoutMs: number
   /** Messages to log once at startup, for example about settings that have no effect. */
   readonly warnings: ReadonlyArray<string>
+  /** The file is MirrorMaker 2's, so its flows start no topic that MirrorMaker has left out (topics/unstartedTopics.ts). */
+  readonly isMirrorMakerFile?: boolean
   /** For a file of MirrorMaker 2: what the take-over changes for the target's consumers. */
   readonly consumerChanges?: ReadonlyArray<string>
   /**

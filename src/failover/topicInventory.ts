@@ -105,7 +105,7 @@ const readSourceTopics = Effect.fnUntraced(
     const { all, claims, found, hidden, selected, withheld } = yield* findHiddenTopics({ clusters, config, flow }, list)
     const unmirrored = new Set(withheld.map(({ topic }) => topic))
     const inUse = [
-      ...claims.leftOut.map((one) => describeLeftOut(config.path, flow, [one])),
+      ...claims.leftOut.map((one) => describeLeftOut(config, flow, [one])),
       ...claims.undecided.map((one) => describeUndecided(one))
     ]
     const foreign = new Set(inUse.map(({ subject }) => subject.name))
@@ -179,7 +179,7 @@ const recallSourceTopics = (
     topics: [],
     others: leftOut.map(({ topic }) => explainForeign(topic.source)),
     withheld: [],
-    inUse: leftOut.map((one) => describeLeftOut(config.path, flow, [one])),
+    inUse: leftOut.map((one) => describeLeftOut(config, flow, [one])),
     hidden: null
   }
 }

@@ -114,7 +114,7 @@ export const alreadyMirrored: Guard = {
     return {
       findings: isAccepted
         ? describeDuplicated(flow, copied)
-        : groupByOwnership(copied).map((same) => describeLeftOut(config.path, flow, same))
+        : groupByOwnership(copied).map((same) => describeLeftOut(config, flow, same))
     }
   })
 }

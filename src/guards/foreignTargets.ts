@@ -94,9 +94,11 @@ const findRefusals = Effect.fnUntraced(function*(facts: Facts) {
   const swapped = yield* findOwnControlTopic(facts)
   if (swapped.length > 0) return swapped
   const leftOut = claims?.leftOut ?? []
-  const refused = (yield* isSourceUnused(facts)) ? leftOut : leftOut.filter(({ ownership }) => holdsCopies(ownership))
+  // Moved keys are a fault of one copy, and the file is right for the others.
+  const copied = leftOut.filter(({ ownership }) => holdsCopies(ownership) && ownership.hasMovedKeys !== true)
+  const refused = (yield* isSourceUnused(facts)) ? leftOut : copied
   if (refused.length === 0) return yield* findLostPrimary(facts)
-  return groupByOwnership(refused).map((same) => describeLeftOut(config.path, flow, same))
+  return groupByOwnership(refused).map((same) => describeLeftOut(config, flow, same))
 })
 
 export const mistakenFlow: Guard = {
@@ -114,11 +116,11 @@ export const foreignTargets: Guard = {
   subject: "whether others use the target topics",
   when: "refresh",
   required: true,
-  run: ({ claims, config: { path }, flow }) =>
+  run: ({ claims, config, flow }) =>
     Effect.succeed({
       findings: [
-        ...claims?.leftOut.map((one) => describeLeftOut(path, flow, [one])) ?? [],
-        ...describeAppended(path, flow, claims?.appended ?? [])
+        ...claims?.leftOut.map((one) => describeLeftOut(config, flow, [one])) ?? [],
+        ...describeAppended(config, flow, claims?.appended ?? [])
       ]
     })
 }

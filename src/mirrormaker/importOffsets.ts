@@ -77,7 +77,7 @@ const refuse = ({ name }: ResolvedFlow, why: string) => new FlowStopped({ what: 
 const readOwnProgress = Effect.fnUntraced(
   function*(config: ResolvedConfig, flow: ResolvedFlow, clusters: FlowClusters) {
     const { source, sourceId, target } = clusters
-    const { claims, controlLog, onTarget, topics: writable } = yield* readTopicMapping(config, flow, clusters)
+    const { claims, controlLog, onTarget, topics: writable, unstarted } = yield* readTopicMapping(config, flow, clusters)
     const foreign = [...claims.appended, ...claims.leftOut]
     // A target topic that is not the flow's own may be MirrorMaker's: one that only has readers, or has records of no known flow.
     const idle = foreign.filter(({ ownership }) => ownership.use === "group")
@@ -118,6 +118,7 @@ const readOwnProgress = Effect.fnUntraced(
       unexplained,
       withCopies,
       undecided,
+      unstarted: unstarted.map(({ topic }) => topic),
       topics,
       isNew,
       positionOf,
@@ -409,16 +410,24 @@ export const planImport = Effect.fnUntraced(function*(config: ResolvedConfig, fl
     yield* commitGroupOffsets(flow, clusters, offsets, own.hasLedger)
     return { flow: flow.name, offsetsTopic, partitions: resumed.length, reason }
   })
-  return { topics, partitions: resumed.length, offsetsTopic, warnings, commit }
+  return { topics, unstarted: own.unstarted, partitions: resumed.length, offsetsTopic, warnings, commit }
 })
+
+/** The generated YAML is an ordinary file, whose flow would start these topics. */
+const describeUnstarted = (path: string, topics: ReadonlyArray<string>): string =>
+  `MirrorMaker 2 has left out ${listTopics(topics)}, which the generated file would mirror. ` +
+  `In ${path}, add each name to the flow's topics if you want it mirrored, and otherwise to its topics.exclude. ` +
+  "Then remove the generated file, and repeat this command"
 
 /**
  * Imports the offsets of every enabled flow that has an entry in `stores`. All flows are checked first: if resuming one would
  * duplicate or lose records, this fails before any commit, and the operator may restart MirrorMaker for all of them.
+ * `isForYaml`: the flows will run from the file that `import-mm2` generates.
  */
 export const importMm2Offsets = (
   config: ResolvedConfig,
-  stores: ReadonlyArray<OffsetStore>
+  stores: ReadonlyArray<OffsetStore>,
+  { isForYaml = false } = {}
 ): Effect.Effect<OffsetImport, FlowStopped> =>
   Effect.scoped(Effect.gen(function*() {
     const deferred: Array<DeferredFlow> = []
@@ -433,6 +442,8 @@ export const importMm2Offsets = (
     for (const flow of config.flows.filter(({ enabled }) => enabled)) {
       const store = stores.find(({ source, target }) => source === flow.source && target === flow.target)
       const plans = store === undefined ? [] : yield* orDefer(flow.name, planImport(config, flow, store))
+      const unstarted = isForYaml ? plans.flatMap((plan) => plan.unstarted) : []
+      if (unstarted.length > 0) return yield* refuse(flow, describeUnstarted(config.path, unstarted))
       commits.push(...plans.map(({ commit }) => orDefer(flow.name, commit)))
     }
     return { imported: (yield* Effect.all(commits)).flat(), deferred }

@@ -36,6 +36,7 @@ export const OwnershipRecord = defineKind(
     groupId: Schema.optionalKey(Text),
     wasSourceUnused: Schema.optionalKey(Schema.Boolean),
     hasLaterRecords: Schema.optionalKey(Schema.Boolean),
+    hasMovedKeys: Schema.optionalKey(Schema.Boolean),
     cut: Schema.optionalKey(Offsets)
   })),
   withTopic("target topic", 0)

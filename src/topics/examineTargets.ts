@@ -31,7 +31,7 @@ import { OnlyCopyRecord } from "./controlRecords.ts"
 import { SEARCH_CONCURRENCY } from "./copies.ts"
 import { isHeartbeatTopic } from "./naming.ts"
 import { OWNED, type Ownership } from "./ownership.ts"
-import { type CopySample, NO_SAMPLE, sampleCopies } from "./sampleCopies.ts"
+import { checkMovedKeys, type CopySample, NO_SAMPLE, sampleCopies } from "./sampleCopies.ts"
 import type { MirroredTopic } from "./selectTopics.ts"
 import { type ExaminingFlow, listKnownTopics, readTargetEvidence, type TargetEvidence } from "./targetEvidence.ts"
 import { loopsBack } from "./topology.ts"
@@ -71,6 +71,8 @@ interface Case extends ExamineOptions {
 
 /** Returns null if the rule does not apply. */
 type Rule = (one: Case) => Effect.Effect<Examination | null, WireError, Scope.Scope>
+
+const MOVED_KEYS: Ownership = { use: "copies", hasMovedKeys: true }
 
 const decide = (ownership: Ownership): Examination => ({ ownership })
 
@@ -257,7 +259,8 @@ const compareRecords = Effect.fnUntraced(function*(one: Case) {
   } else if (yield* hasProgress(one)) {
     // The operator has given the flow the offsets of an earlier mirror. Later records show that clients have moved since.
     const { ends, hasAny } = yield* sample
-    if (isAllTrue(ends)) return decide(OWNED)
+    // The flow keeps each record's partition, so it would split a key that the earlier mirror has moved.
+    if (isAllTrue(ends)) return decide((yield* checkMovedKeys(one, one.route)) ? MOVED_KEYS : OWNED)
     if (hasAny) return decide({ use: "forgotten" })
   } else if (hasBacklog(source) && (yield* sample).hasAny) {
     return decide({ use: "copies", ...!isAllTrue((yield* sample).ends) && { hasLaterRecords: true } })

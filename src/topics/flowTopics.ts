@@ -201,7 +201,7 @@ export class FlowTopics {
   }
 
   #describeForeign(foreign: ForeignTopic): string {
-    return describeLeftOut(this.#options.config.path, this.#options.flow, [foreign]).message
+    return describeLeftOut(this.#options.config, this.#options.flow, [foreign]).message
   }
 
   /** Checks whose the topic is that a record of `source` goes to, and creates or grows it. Returns why it is unusable, or null. */

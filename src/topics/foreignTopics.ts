@@ -1,7 +1,9 @@
-/** Describes the target topics that a flow does not own (ownership.ts). No remedy deletes such a topic. Pure. */
-import type { ResolvedFlow } from "../config/types.ts"
+/** Describes the target topics that a flow does not own (ownership.ts). No remedy deletes one that has more than copies. Pure. */
+import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
+import { makeAdminCommand, makeGroupCommand, toClusterAddress } from "../flow/findings/adminCommand.ts"
 import { makeCommand } from "../flow/findings/commandText.ts"
-import { aboutFlow, aboutTopic, type Finding, makeFinding, type Remedy } from "../flow/findings/finding.ts"
+import { aboutFlow, aboutTopic, type Finding, makeFinding, NEXT_STEP, type Remedy } from "../flow/findings/finding.ts"
+import { inOrder } from "../flow/findings/remedy.ts"
 import { listTopics } from "../util/plural.ts"
 import type { ForeignTopic, TargetClaims } from "./claimTargets.ts"
 import { holdsCopies } from "./ownership.ts"
@@ -11,8 +13,11 @@ import type { TopicProblem } from "./selectTopics.ts"
 /** Topics with the same ownership. */
 type SameUse = readonly [ForeignTopic, ...ReadonlyArray<ForeignTopic>]
 
+const toUseKey = ({ ownership: { by, hasMovedKeys, use, wasSourceUnused } }: ForeignTopic): string =>
+  `${use} ${wasSourceUnused} ${hasMovedKeys} ${by}`
+
 export const groupByOwnership = (topics: ReadonlyArray<ForeignTopic>): ReadonlyArray<SameUse> =>
-  [...Map.groupBy(topics, ({ ownership: { by, use, wasSourceUnused } }) => `${use} ${wasSourceUnused} ${by}`).values()]
+  [...Map.groupBy(topics, toUseKey).values()]
     .flatMap(([first, ...rest]) => first === undefined ? [] : [[first, ...rest] as const])
 
 const listSources = (same: SameUse): ReadonlyArray<string> => same.map(({ topic }) => topic.source)
@@ -25,12 +30,16 @@ export const adviseOnSwap = ({ source, target }: Pick<ResolvedFlow, "source" | "
 /** Whose records or readers the target topics have. */
 const describeUse = (flow: ResolvedFlow, same: SameUse): string => {
   const { groupId, source, target } = flow
-  const { by, use } = same[0].ownership
+  const { by, hasMovedKeys, use } = same[0].ownership
   const targets = `${listTopics(same.map((one) => one.target))} on "${target}"`
   const pairs = listTopics(same.map((one) => `${one.topic.source} into ${one.target}`))
   const duplicated = `and group ${groupId} has no offsets for that, so the records would be duplicated`
   switch (use) {
     case "copies":
+      if (hasMovedKeys === true) {
+        return `an earlier mirror has copied ${pairs}, but has put keys into other partitions than they have on "${source}". ` +
+          "The flow leaves the topic out, because each such key would be in two partitions, out of order, and compaction would keep its old value"
+      }
       return `${
         by === undefined ? "an earlier mirror has copied" : `flow ${by} has mirrored`
       } ${pairs} already, ${duplicated}`
@@ -63,10 +72,28 @@ const EARLIER_MIRROR =
 
 export const ACCEPT_DUPLICATES: Remedy = { text: "Set on.already.mirrored: continue to accept the duplicates" }
 
-const adviseOnUse = (file: string, flow: ResolvedFlow, same: SameUse): ReadonlyArray<Remedy> => {
-  const { by, groupId, use } = same[0].ownership
+/** The flow would otherwise fill the new copy from the earlier mirror's offsets on. */
+const adviseNewCopy = (config: ResolvedConfig, flow: ResolvedFlow, same: SameUse): ReadonlyArray<Remedy> => {
+  const { groupId, groupProtocol, source, target } = flow
+  const reset = { "reset-offsets": true, group: groupId, topic: listSources(same), "to-earliest": true, execute: true }
+  const copies = same.map((one) => one.target.replaceAll(".", "[.]")).join("|")
+  return inOrder(
+    {
+      text: `To replace the copy, first save the records that "${source}" no longer has, and stop the flow. After that`,
+      command: makeGroupCommand(groupProtocol.value, toClusterAddress(config, source), reset)
+    },
+    {
+      text: NEXT_STEP,
+      command: makeAdminCommand("kafka-topics.sh", toClusterAddress(config, target), { delete: true, topic: copies })
+    },
+    { text: "Start the flow again. The copy's readers get every record again" }
+  )
+}
+
+const adviseOnUse = (config: ResolvedConfig, flow: ResolvedFlow, same: SameUse): ReadonlyArray<Remedy> => {
+  const { by, groupId, hasMovedKeys, use } = same[0].ownership
   const target = `"${flow.target}"`
-  const command = makeCommand("resume", file, { flow: flow.name, topic: listSources(same), "pass-over": true })
+  const command = makeCommand("resume", config.path, { flow: flow.name, topic: listSources(same), "pass-over": true })
   const exclude = { text: `If applications use the topic on ${target}, add it to topics.exclude` }
   const isMissing = same.some(({ ownership }) => ownership.isMissing === true)
   const creation = isMissing ? ", first create the deleted topic there. To give it to the flow" : ""
@@ -77,6 +104,10 @@ const adviseOnUse = (file: string, flow: ResolvedFlow, same: SameUse): ReadonlyA
   const restore = `set name: ${by} and ${groupId === undefined ? "its former group.id" : `group.id: ${groupId}`}`
   switch (use) {
     case "copies":
+      if (hasMovedKeys === true) {
+        const accept = { text: "If the topic is not compacted, and no reader needs a key's records in order", command }
+        return [...adviseNewCopy(config, flow, same), accept]
+      }
       return by === undefined
         ? [{ text: `If applications have moved to ${target}, do not run this flow again` }, {
           text: EARLIER_MIRROR
@@ -112,10 +143,10 @@ const adviseOnUse = (file: string, flow: ResolvedFlow, same: SameUse): ReadonlyA
 const subjectOf = (flow: ResolvedFlow, same: SameUse) =>
   same.length === 1 ? aboutTopic(same[0].topic.source) : aboutFlow(flow.name)
 
-export const describeLeftOut = (file: string, flow: ResolvedFlow, same: SameUse): Finding => {
+export const describeLeftOut = (config: ResolvedConfig, flow: ResolvedFlow, same: SameUse): Finding => {
   const { ownership } = same[0]
   const use = describeUse(flow, same)
-  const remedies = [...mayBeSwapped(same[0]) ? [adviseOnSwap(flow)] : [], ...adviseOnUse(file, flow, same)]
+  const remedies = [...mayBeSwapped(same[0]) ? [adviseOnSwap(flow)] : [], ...adviseOnUse(config, flow, same)]
   return holdsCopies(ownership)
     ? makeFinding("already-mirrored", subjectOf(flow, same), use, { remedies })
     : makeFinding("target-in-use", subjectOf(flow, same), `${listTopics(listSources(same))} is not mirrored: ${use}`, {
@@ -128,7 +159,7 @@ export const describeUndecided = ({ reason, topic }: TopicProblem): Finding =>
 
 /** Flows that share a topic do so by design, so only a topic of applications is reported. */
 export const describeAppended = (
-  file: string,
+  config: ResolvedConfig,
   flow: ResolvedFlow,
   topics: ReadonlyArray<ForeignTopic>
 ): ReadonlyArray<Finding> =>
@@ -139,7 +170,7 @@ export const describeAppended = (
     const remedies = [
       ...mayBeSwapped(same[0]) ? [adviseOnSwap(flow)] : [],
       { text: "To leave such topics out, set on.target.in.use: fail" },
-      ...adviseOnUse(file, flow, same).slice(-1)
+      ...adviseOnUse(config, flow, same).slice(-1)
     ]
     return makeFinding("target-not-owned", subjectOf(flow, same), message, { remedies })
   })

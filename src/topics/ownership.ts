@@ -44,6 +44,8 @@ export interface Ownership {
   readonly wasSourceUnused?: boolean
   /** Other producers' records follow the copies. */
   readonly hasLaterRecords?: boolean
+  /** The earlier mirror has put the copies of a key into another partition than its originals have. */
+  readonly hasMovedKeys?: boolean
   /** The flow owned the topic until `by` promoted it at these target offsets (laterPromotions.ts). */
   readonly cut?: ReadonlyArray<number>
   /** The flow owns the topic because it has created it. */
@@ -131,7 +133,7 @@ export const holdsCopies = ({ use }: Ownership): boolean =>
 export const applyConsent = (flow: ResolvedFlow, ownership: Ownership): Ownership => {
   if (flow.onAlreadyMirrored === "fail") return ownership
   if (ownership.use === "originals") return { ...ownership, use: "shared" }
-  if (ownership.use !== "copies") return ownership
+  if (ownership.use !== "copies" || ownership.hasMovedKeys === true) return ownership
   return ownership.hasLaterRecords === true ? { use: "records" } : OWNED
 }
 

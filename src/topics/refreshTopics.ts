@@ -51,6 +51,7 @@ import { reportStartConflicts } from "./startConflicts.ts"
 import { recognizeApplicationTopics } from "./applicationTopics.ts"
 import { makeStoppedHeartbeatFilter } from "./stoppedHeartbeats.ts"
 import { findUnmirroredHeartbeats } from "./unmirroredHeartbeats.ts"
+import { findUnstartedTopics } from "./unstartedTopics.ts"
 import { LAST_REFRESH, makePermission } from "./permission.ts"
 
 interface Lookup extends Omit<ConnectedFlow, "chain"> {
@@ -97,7 +98,7 @@ export interface RefreshResult {
   readonly topics: ReadonlyArray<MirroredTopic>
   /** Topics that match but cannot be mirrored now. */
   readonly problems: ReadonlyArray<TopicProblem>
-  /** Topics that match but are skipped: to prevent a loop, or because they hold heartbeats. */
+  /** Topics that match but are skipped: to prevent a loop, because they hold heartbeats, or because MirrorMaker skipped them. */
   readonly leftOut: ReadonlyArray<TopicProblem>
   /** Topics that match, but that neither this direction nor the opposite one mirrors. */
   readonly withheld: ReadonlyArray<WithheldTopic>
@@ -278,9 +279,10 @@ export const resolveTopics = Effect.fnUntraced(function*(options: Lookup) {
   const isOpen = makeDirectionFilter(flow, records)
   const isUnknown = ({ source: name }: MirroredTopic): boolean =>
     !identities.has(name) && DirectionRecord.get(records, [name]) === undefined && !flow.opensTopics?.includes(name)
-  const unmirrored = yield* findUnmirroredHeartbeats(flow, source, named.topics, isUnknown)
-  const heartbeats = new Set(unmirrored.map(({ topic }) => topic))
-  const wanted = named.topics.filter((topic) => !heartbeats.has(topic.source))
+  const unstarted = yield* findUnstartedTopics(options, named.topics, isUnknown)
+  const unmirrored = [...yield* findUnmirroredHeartbeats(flow, source, named.topics, isUnknown), ...unstarted]
+  const unwanted = new Set(unmirrored.map(({ topic }) => topic))
+  const wanted = named.topics.filter((topic) => !unwanted.has(topic.source))
   const lookup = yield* lookUpOrigins(options, wanted.filter((topic) => isNew(topic) && isOpen(topic.source)))
   const copies = new Set(lookup.copies.map(({ topic }) => topic))
   const selected = {
@@ -309,6 +311,7 @@ export const resolveTopics = Effect.fnUntraced(function*(options: Lookup) {
     lookup,
     found,
     withheld,
+    unstarted,
     onTarget,
     claims,
     /** The topics that are left out because of their target topics, for now or until the operator acts. */

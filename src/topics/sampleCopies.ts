@@ -15,6 +15,8 @@ import { partitionNameOf } from "../kafka/wire/partitionName.ts"
 
 const SAMPLED_PARTITIONS = 4
 const SAMPLED_OFFSETS = 100
+/** Another partitioner spreads a partition's keys over all partitions, so a few of them show it. */
+const SEARCHED_PARTITIONS = 8
 /** A seek by time can land on a transaction marker that precedes the record, so a search goes on for this many responses. */
 const MAX_FETCHES = 8
 export const SAMPLE_TIMEOUT_MS = 30_000
@@ -90,6 +92,11 @@ export interface CopySample {
 
 export const NO_SAMPLE: CopySample = { starts: [], ends: [], hasAny: false }
 
+const limitSampling = Effect.timeoutOrElse({
+  duration: SAMPLE_TIMEOUT_MS,
+  orElse: () => Effect.fail(new OperationFailed("timeout", `no response within ${SAMPLE_TIMEOUT_MS / 1_000} s`))
+})
+
 /** Fails if a request does, or if it takes too long. */
 export const sampleCopies = Effect.fnUntraced(
   function*(
@@ -130,8 +137,31 @@ export const sampleCopies = Effect.fnUntraced(
     }
     return { starts, ends, hasAny } satisfies CopySample
   },
-  Effect.timeoutOrElse({
-    duration: SAMPLE_TIMEOUT_MS,
-    orElse: () => Effect.fail(new OperationFailed("timeout", `no response within ${SAMPLE_TIMEOUT_MS / 1_000} s`))
-  })
+  limitSampling
+)
+
+/** Whether one of a target partition's last records has a key, and its original in another partition. */
+const endsWithMovedKey = Effect.fnUntraced(function*(log: PartitionLog, sources: Logs) {
+  const keyed = (yield* readTail(log)).filter(({ key }) => key !== null)
+  const copies = new Set(keyed.map(fingerprint))
+  const sinceMs = Math.min(...keyed.map(({ timestamp }) => Number(timestamp)))
+  const others = sources.filter(({ partition, stable, start }) => partition !== log.partition && stable > start)
+  for (const other of keyed.length === 0 ? [] : others.slice(0, SEARCHED_PARTITIONS)) {
+    const records = yield* readFrom(other, yield* findOffsetSince(other, sinceMs))
+    const original = records.find((record) => copies.has(fingerprint(record)))
+    // A producer may have sent the same record to every partition.
+    if (original !== undefined && !(yield* containsAny(sources[log.partition], [original], () => true))) return true
+  }
+  return false
+})
+
+/** Whether an earlier mirror has chosen other partitions for the keys than the source's producers did, as MirrorMaker 1 can. */
+export const checkMovedKeys = Effect.fnUntraced(
+  function*({ clusters }: Pick<ConnectedFlow, "clusters">, { source, target }: Pick<MirroredTopic, "source" | "target">) {
+    const sources = (yield* openLogs(clusters.source, [source], { sampling: true })).get(source) ?? []
+    const targets = (yield* openLogs(clusters.target, [target], { sampling: true })).get(target) ?? []
+    for (const log of samplePartitions(targets)) if (yield* endsWithMovedKey(log, sources)) return true
+    return false
+  },
+  limitSampling
 )

@@ -120,6 +120,10 @@ describe("the control records of commands", () => {
       `["ownership","orders"]`,
       `{"id":"id","use":"copies","by":"old","groupId":"g","wasSourceUnused":true,"hasLaterRecords":true}`
     ])
+    assert.strictEqual(
+      Kinds.OwnershipRecord.make(["orders"], { id: "id", use: "copies", hasMovedKeys: true })[1],
+      `{"id":"id","use":"copies","hasMovedKeys":true}`
+    )
     for (const use of ["owned", "two-way", "shared", "records", "group", "originals", "promoted", "forgotten"]) {
       const records = new Map([[`["ownership","orders"]`, `{"id":"id","use":"${use}"}`]])
       assert.strictEqual(Kinds.OwnershipRecord.get(records, ["orders"])?.use, use)

@@ -350,7 +350,53 @@ describe("target records of unknown origin", () => {
   }
 })
 
-describe("records that MirrorMaker 1 has copied to other partitions", () => {
+describe("keys that MirrorMaker 1 has copied", () => {
+  const KEYS = Array.from({ length: 30 }, (_, n) => n)
+
+  /** Key n is in partition n % 3 of "users". `partitionOf` is MirrorMaker's choice. It has copied "fares" as it is. */
+  const afterMirrorMaker = Effect.fnUntraced(function*(partitionOf: (key: number) => number) {
+    const world = yield* makeFlowWorld({ "replication.policy": "identity", "group.protocol": "consumer" })
+    for (const cluster of [world.east, world.west]) {
+      cluster.createTopic("fares")
+      cluster.append("fares", 0, [{ key: "f", value: "copied", timestampMs: 1_000 }])
+      cluster.createTopic("users", { partitions: 3 })
+      for (const partition of [0, 1, 2]) cluster.append("users", partition, [{ key: "all", value: "x", timestampMs: 1 }])
+      for (const n of KEYS) {
+        const record = { key: `key-${n}`, value: "copied", timestampMs: 1_000 + n }
+        cluster.append("users", cluster === world.east ? n % 3 : partitionOf(n), [record])
+      }
+    }
+    const offsets = [0, 1, 2].map((partition) => ({ topic: "users", partition, offset: 11, metadata: "" }))
+    const client = yield* world.east.cluster("mm1")
+    yield* alterGroupOffsets(client, "flow", "consumer", [...offsets, { ...offsets[0]!, topic: "fares", offset: 1 }])
+    for (const topic of ["users", "fares"]) world.append(topic, 0, "new")
+    const listContinued = () => ["fares", "users"].filter((topic) => world.values(topic).includes("new"))
+    return { ...world, listContinued }
+  })
+
+  itVirtual("to their own partitions are continued, although one record is in every partition", () =>
+    Effect.gen(function*() {
+      const world = yield* afterMirrorMaker((key) => key % 3)
+      yield* world.runAs({}, ONCE)
+      assert.deepStrictEqual(world.listContinued(), ["fares", "users"])
+    }))
+
+  itVirtual.each<readonly [string, (key: number) => number, Plain]>([
+    ["most keys", (key) => key % 2, {}],
+    ["one key, which is no partition's last", (key) => key === 10 ? 2 : key % 3, {}],
+    ["most keys, although duplicates are accepted", (key) => key % 2, AGAIN]
+  ])("to other partitions leave only their topic out (%s)", ([, partitionOf, settings]) =>
+    Effect.gen(function*() {
+      const world = yield* afterMirrorMaker(partitionOf)
+      for (let starts = 0; starts < 2; starts++) {
+        yield* world.runAs(settings, ONCE)
+        assert.match(world.lines.at(-1)!, /^failed: .*has put keys into other partitions/s)
+      }
+      assert.deepStrictEqual(world.listContinued(), ["fares"])
+    }))
+})
+
+describe("records without a key that MirrorMaker 1 has copied to other partitions", () => {
   const FLOW = { "replication.policy": "identity", "group.protocol": "consumer" }
   const [A, B] = [{ value: "a", timestampMs: 1_000 }, { value: "b", timestampMs: 2_000 }]
   const afterMirrorMaker = Effect.gen(function*() {

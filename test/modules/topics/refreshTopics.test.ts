@@ -59,11 +59,13 @@ const bench = Effect.gen(function*() {
     })
   const look: Bench["look"] = (policy = "restart", leads = true, rules = {}) =>
     Effect.gen(function*() {
-      const flow = flowOf(yield* loadFlow({ "on.topic.recreated": policy }))
+      const loaded = yield* loadFlow({ "on.topic.recreated": policy })
+      const flow = flowOf(loaded)
       let places: ReadonlyArray<MirroredTopic> = []
       const controlLog = yield* makeControlLog({ target, flow: "f", log: () => undefined })
       const clusters = { source, sourceId: "east-000000000000000000", target, targetAdmin: target, targetId: "west" }
       const parts: RefreshTopicsOptions = {
+        config: loaded.config!,
         flow: { ...flow, replicationFactor: 1 },
         clusters,
         naming: makeNaming({ ...names, ...rules }),

@@ -165,7 +165,7 @@ export const previewStart = Effect.fnUntraced(function*(
   findings.push(...atStart)
   // `run` would mirror the other topics, but `check` passes only if it would mirror all.
   add(reportGaps("source-gap", listBlocking()))
-  const leftOut = groupByOwnership(claims.leftOut).map((same) => describeLeftOut(config.path, flow, same))
+  const leftOut = groupByOwnership(claims.leftOut).map((same) => describeLeftOut(config, flow, same))
   // The guard that refuses a new flow has reported some of these findings already.
   const reported = new Set(atStart.map(toDistinctKey))
   add(leftOut.filter((finding) => !reported.has(toDistinctKey(finding))))
