@@ -44,8 +44,7 @@ const prepare = Effect.fnUntraced(function*(topics: number, partitions: number) 
     "refresh.topics.interval.seconds": 5,
     "group.protocol": "consumer",
     "replication.policy": "identity",
-    "provenance.header.enabled": false,
-    "failover.strict": true
+    "provenance.header.enabled": false
   })
   yield* Effect.promise(() => timeCommand(config, "run", "--until-caught-up"))
   return config

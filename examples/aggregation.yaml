@@ -6,8 +6,7 @@ x-collect: &collect
   target: central
   topics: [events]
   # The sites' applications stay where they are, so their offsets and ACLs are not copied.
-  sync.group.offsets.enabled: false
-  sync.topic.acls.enabled: false
+  failover.enabled: false
   # A record that the target rejects goes to a dead-letter topic instead of blocking its partition.
   on.record.refused: deadletter
   errors.deadletterqueue.topic.name: events-dead-letters

@@ -24,5 +24,3 @@ flows:
     max.bytes.per.second: 50000000
     # If retention deletes records before they are mirrored, the flow reports that and keeps running.
     on.source.gap: continue
-    # promote also stops for a risk, until you fix it or accept it with --allow.
-    failover.strict: true

@@ -30,14 +30,10 @@ flows:
     topics: [".*"]
     # Topics keep their names, so clients change only their bootstrap servers.
     replication.policy: identity
-    # If exactly-once is not available, the flow stops instead of running at-least-once.
-    exactly.once.fallback: fail
     # The standby gets the ACLs that the applications need after a failover.
     sync.acls: all
     # The applications cannot write to the standby until onceover promote hands it over.
     standby.read.only: true
-    # promote and reverse also stop for a risk, until you fix it or accept it with --allow.
-    failover.strict: true
 
 http:
   # Prometheus can scrape /metrics from another host. The server has no authentication.

@@ -27,8 +27,7 @@ export const configure = (source: string, target: string) =>
       "group.protocol": "share",
       // The copies and their source offsets are committed in one transaction. Without that, the flow refuses to run.
       "exactly.once.fallback": "fail",
-      "on.target.in.use": "fail",
-      "sync.group.offsets.enabled": false,
+      "failover.enabled": false,
       transforms: ["tier"],
       "transforms.tier.type": "provided",
       "transforms.tier.concurrency": 16

@@ -18,7 +18,7 @@ and the other cluster is the *old primary*. A *stranded* record is one that the 
 | severity | meaning | \`promote\` and \`reverse\` |
 | --- | --- | --- |
 | problem | An application will skip or lose data. | They stop. |
-| risk | An application may skip data, will read records again or will be locked out, or a check was not possible. | They stop under \`failover.strict: true\`, which \`init\` writes. Otherwise they warn. |
+| risk | An application may skip data, will read records again or will be locked out, or a check was not possible. | They stop. With \`failover.strict: false\`, they only warn. |
 | warning | An application may notice a difference that follows from the file, a retention or a team's own act. It needs no attention, and raises no alert. JSON and metrics have it as a \`risk\`. | They warn, and go on. |
 | note | It is information that you may want to act on. | They go on. |
 

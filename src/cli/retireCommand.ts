@@ -40,7 +40,7 @@ export const retireCommand = defineReportCommand({
   options: {
     flow: { ...FLOW_OPTION, text: "the flow (required if the file has several)" },
     yes: { value: null, text: "delete; without it, only list what would be deleted" },
-    force: { value: null, text: "delete although records are stranded (failover.strict)" },
+    force: { value: null, text: "delete although records are stranded" },
     all: ALL_OPTION,
     json: JSON_OPTION
   },

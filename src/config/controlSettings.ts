@@ -57,7 +57,7 @@ export const controlSettings = {
   "sync.topic.acls.interval.seconds": seconds.default(60).about(
     "How often the flow compares the ACLs of both clusters and copies the changes to the target."
   ).field("syncAclsIntervalMs", { convert: toMillis, processes: "may-differ", reverse: "same" }),
-  "sync.topic.acls.strict": flag.default(false).about(
+  "sync.topic.acls.strict": flag.default(true).about(
     "Whether to delete the copy of an ACL on the target once its original has been deleted on the source. The flow deletes only ACLs that it has copied itself. With `sync.acls: all`, it deletes such copies whatever this setting says."
   ).field("aclsStrict", { processes: "agree", reverse: "same" }),
   "sync.topic.acls.dry.run": flag.default(false).about(
@@ -66,8 +66,8 @@ export const controlSettings = {
   "failover.enabled": flag.optional("inferred").about(
     "Whether applications may move to the target. Set it to `false` for a flow that only collects or distributes records. `sync.group.offsets.enabled` and `sync.topic.acls.enabled` then default to `false`, the flow does not check what applications would lack on the target, and `promote` refuses the flow.\n\nWithout this setting, the flow prepares for a failover if it syncs group offsets or ACLs, emits checkpoints, keeps topic names, or has `standby.read.only`. `promote` then accepts the flow in either case."
   ).field("writtenFailoverEnabled", { processes: "may-differ", reverse: "same" }),
-  "failover.strict": flag.default(false).about(
-    "Whether a [finding](findings.md) of the severity risk stops `promote` and `reverse`. A finding of the severity problem always stops them. A risk means that an application may skip records, will read records again or will be locked out, or that onceover could not perform a check. If `false`, the commands print risks as warnings and go on. If `true`, you can still override a risk with `--allow CODE`. `promote --force` never stops for a risk."
+  "failover.strict": flag.default(true).about(
+    "Whether a [finding](findings.md) of the severity risk stops `promote` and `reverse`. A finding of the severity problem always stops them. A risk means that an application may skip records, will read records again or will be locked out, or that onceover could not perform a check. You can override a risk with `--allow CODE`. If `false`, the commands print risks as warnings and go on. `promote --force` never stops for a risk."
   ).field("isFailoverStrict", { processes: "may-differ", reverse: "same" }),
   "failover.accept": entries("entries of the form CODE:NAME, as a list or separated by commas").default([]).about(
     "The [findings that you have decided to live with](cli.md#accept-a-finding), such as `group-ahead:reports`. NAME is the finding's topic on the source, its group or its principal. The finding stays visible as accepted, and stops neither readiness nor `promote`. A finding about missing records cannot be accepted this way."

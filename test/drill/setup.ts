@@ -22,7 +22,7 @@ const VARIATIONS: ReadonlyArray<readonly [chance: number, Settings]> = [
   [0.1, { "on.source.gap": "fail" }],
   [0.5, { "sync.topic.configs.interval.seconds": 5, "sync.topic.acls.interval.seconds": 5 }],
   [0.15, { "ledger.patience.ms": 1000 }],
-  [0.3, { "on.target.recreated": "refill" }]
+  [0.3, { "on.target.recreated": "fail" }]
 ]
 
 export interface Setup extends Omit<StageOptions, "seed"> {

@@ -10,7 +10,7 @@ export const GUARD_FINDINGS = {
     headline: ({ target, topics }) => `"${target}" already has copies of ${topics}`,
     remedy: "Continue from the earlier mirror's offsets, or add the topic to topics.exclude",
     about:
-      "The target topic already has copies of the source's records, or has been promoted, and the flow has no proof that it may continue there. A new flow refuses to start, and any other leaves the topic out. Continue from the earlier mirror's offsets, or accept the duplicates with `on.already.mirrored: continue`."
+      "The target topic already has copies of the source's records, or has been promoted, and the flow has no proof that it may continue there. A new flow refuses to start, and any other leaves the topic out. Continue from the earlier mirror's offsets, or accept the duplicates with `on.already.mirrored: continue`. If that mirror has put keys into other partitions, the flow only leaves the topic out, and you replace the copy."
   },
   "duplicates-possible": {
     ...RUN,
@@ -27,7 +27,7 @@ export const GUARD_FINDINGS = {
     headline: ({ is, target, topics }) => `${topics} ${is} not mirrored, because others use the name on "${target}"`,
     remedy: "Mirror the topic under another name with topic.mapping, or add it to topics.exclude",
     about:
-      "Others use the target topic, and the flow has `on.target.in.use: fail`, so it leaves the topic out. Mirror it under another name, exclude it, or give it to the flow with `resume --topic TOPIC --pass-over`."
+      "Others use the target topic, so the flow leaves the topic out. Mirror it under another name, exclude it, or give it to the flow with `resume --topic TOPIC --pass-over`."
   },
   "target-not-owned": {
     ...RUN,

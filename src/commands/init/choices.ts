@@ -143,16 +143,9 @@ export const warnOfClients = Effect.fnUntraced(
   }
 )
 
-const NO_FALLBACK: Line = [
-  "exactly.once.fallback",
-  "fail",
-  "Without exactly-once, the flow stops. At-least-once could duplicate, reorder or lose records."
-]
-
 /** Before its grants, the mirror cannot try the ledger out. Those grants will allow it to create the ledger. */
-export const chooseFallback = (flow: ResolvedFlow, choice: BindingChoice, needsGrants: boolean): FilePart => {
-  if (flow.exactlyOnceFallback === "fail") return NO_PART
-  if (choice.effective === "exactly-once" || needsGrants) return { lines: [NO_FALLBACK], warnings: [] }
+export const warnOfFallback = (choice: BindingChoice, needsGrants: boolean): FilePart => {
+  if (choice.effective !== "at-least-once" || needsGrants) return NO_PART
   const reasons = choice.reasons.map(({ binding, reason }) => `${binding}: ${reason}`)
   return { lines: [], warnings: [`the flow would run at-least-once: ${reasons.join("; ")}`] }
 }

@@ -13,12 +13,12 @@ import { makeFileFilter } from "../../topics/naming.ts"
 import { sum } from "../../util/sum.ts"
 import {
   chooseAccess,
-  chooseFallback,
   chooseHeader,
   chooseMode,
   chooseReplicas,
   warnOfClients,
   warnOfFailback,
+  warnOfFallback,
   warnOfTransactions
 } from "./choices.ts"
 import { referToClientFile } from "./clientFile.ts"
@@ -103,12 +103,6 @@ const SAME_NAMES: Line = [
   "Topics keep their names, so clients change only their address."
 ]
 
-const STRICT: Line = [
-  "failover.strict",
-  true,
-  "promote and reverse stop for a risk too, until you fix it or accept it with --allow."
-]
-
 const DEBEZIUM: Line = [
   "failover.debezium.enabled",
   true,
@@ -127,30 +121,18 @@ const PAST_GAPS: Line = [
   "If retention deletes records before they are mirrored, the flow reports that and keeps running."
 ]
 
-const OWN_TOPICS_ONLY: Line = [
-  "on.target.in.use",
-  "fail",
-  "The flow leaves out a topic whose name others use on the target, and reports it."
-]
-
-const REFILL: Line = [
-  "on.target.recreated",
-  "refill",
-  "If a copy is deleted, the flow mirrors its topic again from the start. That also repairs a damaged copy."
-]
-
 const TEMPLATES = {
   migration: {
     aliases: ["old", "new"],
     header:
       "Moves applications to a new cluster. Once the mirror has caught up, stop the clients and run onceover promote.",
-    flow: [SAME_NAMES, STRICT, DEBEZIUM]
+    flow: [SAME_NAMES, DEBEZIUM]
   },
   recovery: {
     aliases: ["primary", "standby"],
     header:
       "Keeps a standby cluster. If the source is lost, run onceover promote --force, so keep this file outside its site.",
-    flow: [SAME_NAMES, STRICT, DEBEZIUM]
+    flow: [SAME_NAMES, DEBEZIUM]
   },
   aggregation: {
     aliases: ["site", "central"],
@@ -260,7 +242,7 @@ const fitToClusters = Effect.fnUntraced(
       yield* excludeGroups(source, flow),
       warnOfTransactions(unmet),
       isSourceClosed ? NO_PART : yield* warnOfClients(source, flow, mirrored),
-      chooseFallback(flow, yield* readGuarantee(session), needsGrants),
+      warnOfFallback(yield* readGuarantee(session), needsGrants),
       yield* chooseHeader(clusters, flow, names),
       yield* warnOfFailback(source, flow),
       yield* chooseAccess(config, flow, clusters),
@@ -286,8 +268,7 @@ const compose = Effect.fnUntraced(function*(request: InitRequest, env: Environme
       ["source", source],
       ["target", target],
       ...template.flow,
-      OWN_TOPICS_ONLY,
-      ...isEqual ? [EQUAL_OFFSETS] : [PAST_GAPS, REFILL],
+      isEqual ? EQUAL_OFFSETS : PAST_GAPS,
       ...lines
     ]
   })

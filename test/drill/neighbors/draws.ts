@@ -26,9 +26,9 @@ const VARIATIONS: ReadonlyArray<readonly [withInit: number, byHand: number, Sett
   [0.3, 0.4, { "group.protocol": "consumer" }],
   [0, 0.6, { "sync.acls": "all", "standby.read.only": true }],
   [0, 0.5, { "provenance.header.enabled": false }],
-  [0, 0.2, { "sync.topic.acls.strict": true }],
-  [0, 0.4, { "on.target.in.use": "fail" }],
-  [0, 0.4, { "on.target.recreated": "refill" }]
+  [0, 0.2, { "sync.topic.acls.strict": false }],
+  [0, 0.4, { "on.target.in.use": "continue" }],
+  [0, 0.4, { "on.target.recreated": "fail" }]
 ]
 
 const MODES: ReadonlyArray<Settings> = [

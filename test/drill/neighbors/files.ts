@@ -40,7 +40,7 @@ const withFlow = (config: Config, settings: Settings): Config => ({
 /** JSON is YAML. */
 const writeConfig = (site: Site, path: string, config: Config): void => {
   site.files.set(path, JSON.stringify(config))
-  site.mayMerge ||= config.flows.some((flow) => flow["on.target.in.use"] !== "fail")
+  site.mayMerge ||= config.flows.some((flow) => flow["on.target.in.use"] === "continue")
 }
 
 export const changeFlow = (site: Site, path: string, settings: Settings): void =>

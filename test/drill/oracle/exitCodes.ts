@@ -28,7 +28,7 @@ export const findDuty = (world: World, command: Invocation, oracles: ReadonlyArr
 /** A strict promotion of a whole flow would leave behind a topic of that flow whose applications are on its source. */
 const leavesTopicBehind = (world: World, command: Invocation, { code, subject }: Finding): boolean => {
   const isWholeFlow = command.isPlannedPromotion && !command.has("--topic")
-  if (code !== "topic-not-reversed" || !isWholeFlow || world.settings["failover.strict"] !== true) return false
+  if (code !== "topic-not-reversed" || !isWholeFlow || world.settings["failover.strict"] === false) return false
   const topic = world.oracles.find(({ route }) => route.topic === subject.name)
   return topic !== undefined && command.routes.some((direction) => awaitsReverse(topic, direction))
 }

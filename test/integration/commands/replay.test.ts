@@ -29,6 +29,7 @@ it(
       "group.id": unique("group"),
       "group.protocol": "share",
       "max.bytes.per.second": 150_000,
+      "on.target.recreated": "fail",
       "refresh.topics.interval.seconds": 1
     })
     const args = ["replay", "--flow", name, "--topic", topic, "--from", "earliest", "--yes"]

@@ -94,7 +94,7 @@ it("names the partitions without an offset, the jobs that come again, and a grou
   assert.include((await promote(1, "--dry-run")).find("group-not-movable")?.message, "another type")
   await run(Effect.flatMap(connectCluster(west.bootstrap), (cluster) => deleteGroup(cluster, workers)))
 
-  const { checklist, find } = await promote(0)
+  const { checklist, find } = await promote(0, "--allow", "group-rereads")
   assert.include(checklist[0], "before the producers")
   assert.include(checklist[0], `${billing} (${orders}-1, ${orders}-2)`)
   const stop = await startConsumer(west, billing, orders)

@@ -9,7 +9,6 @@ import { createTopics, deleteTopics, growTopic } from "../../kit/admin.ts"
 import { startOnFile, untilStatus } from "../../kit/onceover.ts"
 import { configureUser } from "../../kit/scram.ts"
 import { consume, onceover, produce, startSecuredPair, writeFirstFile } from "./securedPair.ts"
-import { readFileSync, writeFileSync } from "node:fs"
 
 let pair: Awaited<ReturnType<typeof startSecuredPair>>
 let file: string
@@ -103,8 +102,6 @@ it("a copy with extra partitions is replaced, and the move warns of passwords an
   await growTopic(west, "orders", 3)
   const grown = (await promote(1, "--dry-run")).findingDetails.find(({ code }) => code === "partitions-differ")!
   assert.match(grown.remedies[0]!.text, /refill.*delete orders on "west"/)
-  const text = readFileSync(file, "utf8").replaceAll(/^ +on\.target\.recreated:.*\n/gm, "")
-  writeFileSync(file, text.replace(/^( +)failover\.strict:/m, "$1on.target.recreated: refill\n$&"))
   await deleteTopics(west, ["orders"])
   await onceover(0, "run", file, "--until-caught-up")
 

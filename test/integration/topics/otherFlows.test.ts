@@ -49,7 +49,6 @@ const makeFlow = (source: string, target: string, topic: string, settings: Confi
     "tasks.max": 1,
     "replication.policy": "identity",
     "provenance.header.enabled": false,
-    "on.target.in.use": "fail",
     "refresh.topics.interval.seconds": 1,
     ...settings
   }

@@ -26,8 +26,7 @@ const makeWorld = Effect.fnUntraced(function*(onInUse: string) {
   for (const topic of ["orders", LIVE]) clusters.append(topic, 0, "a")
   const file = yield* initFile(clusters)
   const text = readFileSync(file, "utf8")
-  assert.include(text, "on.target.in.use: fail")
-  writeFileSync(file, text.replace("on.target.in.use: fail", `on.target.in.use: ${onInUse}`))
+  writeFileSync(file, text.replace(/^( +)replication\.policy:/m, `$1on.target.in.use: ${onInUse}\n$&`))
   const config = yield* loadConfig(file, {})
   const moveIn = (): void => {
     clusters.west.createTopic(LIVE)

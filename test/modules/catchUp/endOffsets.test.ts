@@ -33,6 +33,8 @@ const MODES = [
 ] as const
 
 for (const [mode, guarantee] of MODES) {
+  // Without the ledger, a share group mirrors a compacted topic only if the file gives up its order.
+  const ordering = mode === "share" && guarantee === "at-least-once" ? { ordering: "none" } : {}
   describe(`a run until caught up (${mode}, ${guarantee})`, () => {
     for (const [what, { make, more }] of Object.entries(ENDS)) {
       // Markers are given out like records; what compaction has taken out is not.
@@ -45,7 +47,7 @@ for (const [mode, guarantee] of MODES) {
           world.west.createTopic("east.orders")
           world.append("orders", 0, "a", "b")
           yield* make(world.east)
-          yield* world.runAs({ "sync.topic.configs.enabled": false }, { untilCaughtUp: true })
+          yield* world.runAs({ "sync.topic.configs.enabled": false, ...ordering }, { untilCaughtUp: true })
           assert.deepStrictEqual(world.values("east.orders"), ["a", "b", ...more])
         }))
     }

@@ -74,11 +74,10 @@ describe("onceover init", () => {
       }))
   }
 
-  it.live("forbids the fallback to at-least-once, unless the flow needs it now", () =>
+  it.live("warns only if the flow would run at-least-once", () =>
     Effect.gen(function*() {
       const [world, exact, weak] = [yield* makeWorld, newPath(), newPath()]
-      yield* world.init(exact, "aggregation")
-      assert.strictEqual(readFlow(exact)["exactly.once.fallback"], "fail")
+      assert.notInclude((yield* world.init(exact, "aggregation")).printed, "at-least-once")
 
       world.west.faults(({ apiName, request }) => {
         const [{ name } = { name: "" }] = apiName === "CreateTopics" ? request.topics : []
@@ -87,7 +86,6 @@ describe("onceover init", () => {
       })
       const { printed } = yield* world.init(weak, "aggregation", "--source-alias", "shop")
       assert.match(printed, /would run at-least-once.*retention\.ms\s+must\s+be\s+limited/s)
-      assert.notProperty(readFlow(weak), "exactly.once.fallback")
       yield* mirror(weak)
       assert.deepStrictEqual(world.values("shop.orders"), ["a", "b"])
     }))

@@ -115,7 +115,7 @@ describe("promote", () => {
         ])
         assert.isNull(onTarget(world, "app", "east.orders"))
 
-        assert.deepInclude(yield* promote(world, { topics: ["orders"] }), {
+        assert.deepInclude(yield* promote(world, { topics: ["orders"], allow: ["group-split"] }), {
           ok: true,
           drained: false,
           topics: ["orders"]

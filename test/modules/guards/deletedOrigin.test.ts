@@ -7,7 +7,7 @@ import { removeTopic } from "../service/removeTopic.ts"
 import { itVirtual } from "../../kit/virtualTime.ts"
 
 const ONCE = { untilCaughtUp: true }
-const BACK = { name: "back", "group.id": "back", source: "west", target: "east" }
+const BACK = { name: "back", "group.id": "back", source: "west", target: "east", "on.target.in.use": "continue" }
 const ALL = { flow: null, topics: null, from: null, to: null, sample: null }
 
 const withBackup = Effect.gen(function*() {

@@ -9,7 +9,13 @@ import { makeFlowWorld, valuesOf } from "./flowWorld.ts"
 import { itVirtual } from "../../kit/virtualTime.ts"
 
 const ONCE = { untilCaughtUp: true }
-const IDENTITY = { "replication.policy": "identity", "group.protocol": "consumer", topics: ["orders", "invoices"] }
+/** The two directions run from separate files, so each appends to topics that the other uses. */
+const IDENTITY = {
+  "replication.policy": "identity",
+  "group.protocol": "consumer",
+  "on.target.in.use": "continue",
+  topics: ["orders", "invoices"]
+}
 const THERE = { ...IDENTITY, name: "flow", "group.id": "flow", source: "east", target: "west" }
 const BACK = { name: "back", "group.id": "back", source: "west", target: "east" }
 const ALL = { flow: null, topics: null, from: null, to: null, sample: null }

@@ -37,6 +37,8 @@ const readCommitted = ({ west }: FlowWorld): ReadonlyArray<string> =>
 /** A blocked partition is left out of transactions after a third of this timeout. */
 const QUICK = { "producer.override.transaction.timeout.ms": 3_000 }
 
+const NO_REFILL = { "on.target.recreated": "fail" }
+
 describe("a target topic that is deleted while the flow runs", () => {
   for (
     const [guarantee, transactionVersion] of [["exactly-once", 2], ["exactly-once", 1], ["at-least-once", 2]] as const
@@ -54,7 +56,8 @@ describe("a target topic that is deleted while the flow runs", () => {
               "transforms.route.replacement": "elsewhere",
               // The lane must notice the deletion, before a refresh does.
               "refresh.topics.interval.seconds": 3_600,
-              ...QUICK
+              ...QUICK,
+              ...NO_REFILL
             },
             {},
             { transactionVersion }
@@ -88,6 +91,7 @@ describe("a target topic that is deleted while the flow runs", () => {
           "transforms.strict.path": join(yield* refusing, "no.mjs"),
           "errors.deadletterqueue.topic.name": "letters",
           "errors.deadletterqueue.topic.replication.factor": 1,
+          "errors.deadletterqueue.content": "record",
           ...QUICK
         })
         world.east.createTopic("orders")
@@ -102,13 +106,13 @@ describe("a target topic that is deleted while the flow runs", () => {
   )
 })
 
-describe("a target topic that is recreated while the flow runs", () => {
+describe("a target topic that is recreated while the flow runs without refilling", () => {
   for (const [mode, guarantee] of [["share", "exactly-once"], ["consumer", "at-least-once"]] as const) {
     itVirtual(
       `is reported as a gap, and receives later records (${mode}, ${guarantee})`,
       () =>
         Effect.gen(function*() {
-          const world = yield* makeFlowWorld({ "group.protocol": mode, "delivery.guarantee": guarantee, ...QUICK })
+          const world = yield* makeFlowWorld({ "group.protocol": mode, "delivery.guarantee": guarantee, ...QUICK, ...NO_REFILL })
           world.east.createTopic("orders", { partitions: 2 })
           world.append("orders", 0, "a")
           yield* world.run
@@ -142,6 +146,7 @@ describe("a target topic that is recreated while the flow runs", () => {
       () =>
         Effect.gen(function*() {
           const world = yield* makeFlowWorld({
+            ...NO_REFILL,
             "group.protocol": mode,
             "delivery.guarantee": guarantee,
             "sync.group.offsets.interval.seconds": 1,
@@ -174,7 +179,7 @@ describe("a target topic that is recreated while the flow runs", () => {
     "translates offsets back to the source without skipping records, even after it was refilled",
     () =>
       Effect.gen(function*() {
-        const world = yield* makeFlowWorld({ "group.protocol": "consumer", "delivery.guarantee": "at-least-once" })
+        const world = yield* makeFlowWorld({ "group.protocol": "consumer", "delivery.guarantee": "at-least-once", ...NO_REFILL })
         const mirror = world.runAs({}, { untilCaughtUp: true })
         world.east.createTopic("orders")
         world.append("orders", 0, "a", "b", "c", "d", "e")

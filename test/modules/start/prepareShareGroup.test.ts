@@ -49,9 +49,10 @@ describe("an at-least-once flow whose source does not confirm share.auto.offset.
         }
         const [resource] = (request as { resources?: Array<{ resourceType: number }> }).resources ?? []
         if (resource?.resourceType !== 32) return null
-        const result = { ...resource, errorMessage: null, configs: [] }
+        const result = { ...resource, errorMessage: null }
+        const isolation = { name: "share.isolation.level", value: "read_committed", configSource: 8, synonyms: [] }
         const response = apiName === "DescribeConfigs"
-          ? { results: [{ ...result, errorCode: NONE }] }
+          ? { results: [{ ...result, errorCode: NONE, configs: [isolation] }] }
           : { responses: [{ ...result, errorCode: alterConfigsCode }] }
         return { kind: "answer", response }
       })

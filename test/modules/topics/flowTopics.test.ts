@@ -213,7 +213,7 @@ describe("the topics of a flow", () => {
     "a target topic that was recreated while the flow was down is reported, unless its source topic was recreated too",
     () =>
       Effect.scoped(Effect.gen(function*() {
-        const { append, east, lines, runAs, values, west } = yield* makeFlowWorld()
+        const { append, east, lines, runAs, values, west } = yield* makeFlowWorld({ "on.target.recreated": "fail" })
         const [onEast, onWest] = [yield* east.cluster("test"), yield* west.cluster("test")]
         const gone = (cluster: typeof onWest, name: string) =>
           cluster.request({ kind: "controller" }, deleteTopics, {

@@ -43,7 +43,6 @@ export const makeOperatedWorld = Effect.fnUntraced(function*(settings: Plain = {
     "tasks.max": 1,
     "replication.factor": 1,
     "replication.policy": "identity",
-    "failover.strict": true,
     "provenance.header.enabled": false,
     ...settings
   }

@@ -70,7 +70,7 @@ describe("after a pause, in which a client has written to the target", () => {
         world.produceOnTarget("z")
         world.append("orders", 0, "e")
         yield* hasRead(world, "app", "orders", 5)
-        const { ok, text } = yield* world.promote()
+        const { ok, text } = yield* world.promote({ allow: ["group-rereads"] })
         assert.isTrue(ok, text)
         assert.deepStrictEqual(world.unread("app"), ["z", "e"])
         assert.match(text, /group app (will|may) read .* of orders-0 again/)

@@ -127,7 +127,7 @@ describe.concurrent("failover readiness", () => {
     }))
 
   for (const isStrict of [true, false]) {
-    it.live(`retire names stranded records, and ${isStrict ? "stops under failover.strict" : "goes on by default"}`, () =>
+    it.live(`retire names stranded records, and ${isStrict ? "stops" : "goes on without failover.strict"}`, () =>
       Effect.gen(function*() {
         const world = yield* makeOperatedWorld({ "failover.strict": isStrict })
         const hasControlTopic = () => world.west.state.topics.has("__onceover_control_flow")

@@ -37,7 +37,7 @@ const RELEASED_DEFAULTS = {
   "transforms": "",
   "provenance.header.enabled": "true",
   "on.topic.recreated": "restart",
-  "on.target.in.use": "continue",
+  "on.target.in.use": "fail",
   "on.record.refused": "block",
   "errors.tolerance": "none",
   "errors.deadletterqueue.topic.name": "",
@@ -47,7 +47,7 @@ const RELEASED_DEFAULTS = {
   "use.defaults.from": "target",
   "topic.settings.pinned": "",
   "sync.topic.acls.enabled": "true",
-  "sync.topic.acls.strict": "false",
+  "sync.topic.acls.strict": "true",
   "sync.acls": "topics",
   "acls.principal.mapping": "",
   "standby.read.only": "false",
@@ -70,7 +70,7 @@ describe("the shared settings", () => {
   it.effect.each<Plain>([
     { ordering: "none" },
     { "on.source.gap": "continue" },
-    { "on.target.recreated": "refill" },
+    { "on.target.recreated": "fail" },
     { "replication.factor": 2 },
     { "sync.topic.acls.dry.run": true },
     { "emit.checkpoints.enabled": true }
