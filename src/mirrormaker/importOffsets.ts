@@ -77,7 +77,11 @@ const refuse = ({ name }: ResolvedFlow, why: string) => new FlowStopped({ what: 
 const readOwnProgress = Effect.fnUntraced(
   function*(config: ResolvedConfig, flow: ResolvedFlow, clusters: FlowClusters) {
     const { source, sourceId, target } = clusters
-    const { claims, controlLog, onTarget, topics: writable, unstarted } = yield* readTopicMapping(config, flow, clusters)
+    const { claims, controlLog, onTarget, topics: writable, unstarted } = yield* readTopicMapping(
+      config,
+      flow,
+      clusters
+    )
     const foreign = [...claims.appended, ...claims.leftOut]
     // A target topic that is not the flow's own may be MirrorMaker's: one that only has readers, or has records of no known flow.
     const idle = foreign.filter(({ ownership }) => ownership.use === "group")

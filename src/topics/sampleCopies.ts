@@ -157,7 +157,10 @@ const endsWithMovedKey = Effect.fnUntraced(function*(log: PartitionLog, sources:
 
 /** Whether an earlier mirror has chosen other partitions for the keys than the source's producers did, as MirrorMaker 1 can. */
 export const checkMovedKeys = Effect.fnUntraced(
-  function*({ clusters }: Pick<ConnectedFlow, "clusters">, { source, target }: Pick<MirroredTopic, "source" | "target">) {
+  function*(
+    { clusters }: Pick<ConnectedFlow, "clusters">,
+    { source, target }: Pick<MirroredTopic, "source" | "target">
+  ) {
     const sources = (yield* openLogs(clusters.source, [source], { sampling: true })).get(source) ?? []
     const targets = (yield* openLogs(clusters.target, [target], { sampling: true })).get(target) ?? []
     for (const log of samplePartitions(targets)) if (yield* endsWithMovedKey(log, sources)) return true

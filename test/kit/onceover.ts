@@ -91,8 +91,11 @@ export interface Onceover {
 }
 
 export interface StartOptions {
-  /** Written as JSON, which YAML contains; http.listen is filled in when it is not there. A string is taken as it is. */
-  readonly config: Config | string
+  /**
+   * Written as JSON, which YAML contains; http.listen is filled in when it is not there. A string is taken as it is. A function
+   * gets the value for http.listen.
+   */
+  readonly config: Config | string | ((listen: string) => string)
   /** Default "flows.yaml"; "mm2.properties" for a file of MirrorMaker 2. */
   readonly file?: string
   /** Default ["run", FILE]; FILE is put behind the first word. */
@@ -155,10 +158,11 @@ export const startOnceover = async (options: StartOptions): Promise<Onceover> =>
   const [port] = await takePorts(1) as [number]
   const url = `http://127.0.0.1:${port}`
   const configFile = resolvePath(folder, options.file ?? "flows.yaml")
-  const { config } = options
+  const listen = `127.0.0.1:${port}`
+  const config = typeof options.config === "function" ? options.config(listen) : options.config
   const text = typeof config === "string"
     ? config
-    : JSON.stringify({ http: { listen: `127.0.0.1:${port}` }, ...config }, null, 2)
+    : JSON.stringify({ http: { listen }, ...config }, null, 2)
   writeFileSync(configFile, text)
   const [command = "run", ...rest] = options.args ?? []
   const child = spawn(options.program ?? join(projectRoot, "bin/onceover"), [

@@ -2,7 +2,6 @@
 import { execFile } from "node:child_process"
 import { readFileSync, rmSync } from "node:fs"
 import { join } from "node:path"
-import { setTimeout as sleep } from "node:timers/promises"
 import { promisify } from "node:util"
 import { afterAll, assert, beforeAll, it } from "vitest"
 import { parse } from "yaml"
@@ -14,17 +13,17 @@ import { runCli } from "../../kit/cli.ts"
 import { compare, describeComparison } from "../../kit/compare.ts"
 import { commitOffsets, committedOffsets } from "../../kit/groups.ts"
 import { type KafkaCluster, startClusters } from "../../kit/kafka.ts"
-import { load, makeRecords, openLoader } from "../../kit/loader.ts"
+import { load, makeRecords } from "../../kit/loader.ts"
 import { untilMirrored } from "../../kit/mirrorRun.ts"
 import { unique } from "../../kit/names.ts"
 import { type Config, type Onceover, runOnceover, startOnceover } from "../../kit/onceover.ts"
 import { makeWorkFolder, projectRoot } from "../../kit/paths.ts"
 import { buildRelease, listReleasesSince, type Release } from "../../kit/releases.ts"
 import { until } from "../../kit/until.ts"
+import { expectProgress, startLoad, WAIT } from "./steadyLoad.ts"
 
 const CURRENT = join(projectRoot, "bin/onceover")
 const ALARM = /was truncated|has lost records|has replaced|replay/
-const WAIT = { everyMs: 1_000, timeoutMs: 120_000 }
 
 /** During the restarts, partitions 0 to 3 get records, 4 is idle, and 5 is empty. So any half has a busy one. */
 const BUSY_PARTITIONS = 4
@@ -60,23 +59,6 @@ afterAll(async () => {
 })
 
 // The applications
-
-/** The producer does not wait for the mirror. Returns the function that stops it. */
-const startLoad = async (topic: string): Promise<() => Promise<void>> => {
-  const loader = await openLoader(east)
-  const stopping = new AbortController()
-  const count = 20
-  const produce = async () => {
-    for (let from = 0; !stopping.signal.aborted; from += count) {
-      await Promise.all([loader.send(makeRecords({ topic, partitions: BUSY_PARTITIONS, count, from })), sleep(100)])
-    }
-  }
-  const ended = produce().finally(loader.close)
-  return () => {
-    stopping.abort()
-    return ended
-  }
-}
 
 /** Commits the middle of each partition on the source, and waits until the group would resume at the same records on the target. */
 const expectGroupSync = async (topic: string): Promise<void> => {
@@ -119,17 +101,6 @@ const writeFirstFile = async (program: string, topic: string, mode: string): Pro
 const expectSuccess = async (program: string, command: string, config: Config): Promise<void> => {
   const { code, output } = await runOnceover({ program, config, args: [command] })
   assert.strictEqual(code, 0, output)
-}
-
-const countMirrored = async (process: Onceover): Promise<number> =>
-  (await process.status())?.flows[0]?.totals["recordsMirrored"] ?? 0
-
-const expectProgress = async (process: Onceover): Promise<void> => {
-  const before = await countMirrored(process)
-  await until(async () => await countMirrored(process) >= before + 100, {
-    ...WAIT,
-    what: () => `a process to mirror records\n${process.output()}`
-  })
 }
 
 const expectHealthyStatus = async (process: Onceover): Promise<void> => {
@@ -178,7 +149,7 @@ it.concurrent.for(RELEASES.flatMap((release) => ["share", "consumer"].map((mode)
     await expectExactCopy(topic, processes)
     await expectGroupSync(topic)
 
-    const stopLoad = await startLoad(topic)
+    const stopLoad = await startLoad(east, [topic], BUSY_PARTITIONS)
     onTestFinished(stopLoad)
     await Promise.all(processes.map(expectProgress))
     await restartWith(CURRENT)

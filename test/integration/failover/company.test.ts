@@ -2,4 +2,7 @@ import { it } from "vitest"
 import { versions } from "../../kit/paths.ts"
 import { runRoundTrip } from "./company/roundTrip.ts"
 
-it("an ordinary company moves there and back, and nothing needs attention", () => runRoundTrip(versions.kafka, "share"))
+it.for(["init's", "minimal"] as const)(
+  "an ordinary company moves there and back, and nothing needs attention (%s file)",
+  (kind) => runRoundTrip(versions.kafka, "share", kind)
+)

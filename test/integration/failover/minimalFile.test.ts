@@ -65,12 +65,18 @@ it.concurrent("promote refuses while a group would skip the records that a test 
   await followFirstRemedy(ahead)
   await onceover(0, "promote", file)
   const [offset] = (await committedOffsets(west, group, [at])).values()
-  assert.deepStrictEqual(copies.filter((copy) => copy.offset >= offset!).map(identityOf), copies.slice(20).map(identityOf))
+  assert.deepStrictEqual(
+    copies.filter((copy) => copy.offset >= offset!).map(identityOf),
+    copies.slice(20).map(identityOf)
+  )
 })
 
 it.concurrent("a copy in which MirrorMaker 1 has moved keys is left out, and is exact once it is replaced", async () => {
   const topic = unique("users")
-  const originals = [...makeRecords({ topic, count: 30, partitions: 3 })].map((one) => ({ ...one, timestamp: Date.now() }))
+  const originals = [...makeRecords({ topic, count: 30, partitions: 3 })].map((one) => ({
+    ...one,
+    timestamp: Date.now()
+  }))
   await Promise.all([east, west].map((cluster) => createTopic(cluster, topic, { partitions: 3 })))
   await load(east, originals)
   await load(west, originals.map((record, n) => ({ ...record, partition: Math.floor(n / 10) })))

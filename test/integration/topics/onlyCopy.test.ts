@@ -64,7 +64,10 @@ it("keeps the copy of a recreated topic compacted, syncs an ordinary retention, 
   }
 
   // A planned promotion applies every config that is due.
-  assert.include(await run("promote --json --allow config-deletes-records --allow deleted-records-kept", 0), "config-deletes-records")
+  assert.include(
+    await run("promote --json --allow config-deletes-records --allow deleted-records-kept", 0),
+    "config-deletes-records"
+  )
   assert.strictEqual((await topicConfigs(west, users)).get("cleanup.policy"), "compact")
   assert.strictEqual((await topicConfigs(west, logs)).get("retention.ms"), HOUR)
   assert.lengthOf(await readTopics(west, [users]), 23)

@@ -360,7 +360,9 @@ describe("keys that MirrorMaker 1 has copied", () => {
       cluster.createTopic("fares")
       cluster.append("fares", 0, [{ key: "f", value: "copied", timestampMs: 1_000 }])
       cluster.createTopic("users", { partitions: 3 })
-      for (const partition of [0, 1, 2]) cluster.append("users", partition, [{ key: "all", value: "x", timestampMs: 1 }])
+      for (const partition of [0, 1, 2]) {
+        cluster.append("users", partition, [{ key: "all", value: "x", timestampMs: 1 }])
+      }
       for (const n of KEYS) {
         const record = { key: `key-${n}`, value: "copied", timestampMs: 1_000 + n }
         cluster.append("users", cluster === world.east ? n % 3 : partitionOf(n), [record])
@@ -374,12 +376,15 @@ describe("keys that MirrorMaker 1 has copied", () => {
     return { ...world, listContinued }
   })
 
-  itVirtual("to their own partitions are continued, although one record is in every partition", () =>
-    Effect.gen(function*() {
-      const world = yield* afterMirrorMaker((key) => key % 3)
-      yield* world.runAs({}, ONCE)
-      assert.deepStrictEqual(world.listContinued(), ["fares", "users"])
-    }))
+  itVirtual(
+    "to their own partitions are continued, although one record is in every partition",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* afterMirrorMaker((key) => key % 3)
+        yield* world.runAs({}, ONCE)
+        assert.deepStrictEqual(world.listContinued(), ["fares", "users"])
+      })
+  )
 
   itVirtual.each<readonly [string, (key: number) => number, Plain]>([
     ["most keys", (key) => key % 2, {}],

@@ -112,7 +112,12 @@ describe("a target topic that is recreated while the flow runs without refilling
       `is reported as a gap, and receives later records (${mode}, ${guarantee})`,
       () =>
         Effect.gen(function*() {
-          const world = yield* makeFlowWorld({ "group.protocol": mode, "delivery.guarantee": guarantee, ...QUICK, ...NO_REFILL })
+          const world = yield* makeFlowWorld({
+            "group.protocol": mode,
+            "delivery.guarantee": guarantee,
+            ...QUICK,
+            ...NO_REFILL
+          })
           world.east.createTopic("orders", { partitions: 2 })
           world.append("orders", 0, "a")
           yield* world.run
@@ -179,7 +184,11 @@ describe("a target topic that is recreated while the flow runs without refilling
     "translates offsets back to the source without skipping records, even after it was refilled",
     () =>
       Effect.gen(function*() {
-        const world = yield* makeFlowWorld({ "group.protocol": "consumer", "delivery.guarantee": "at-least-once", ...NO_REFILL })
+        const world = yield* makeFlowWorld({
+          "group.protocol": "consumer",
+          "delivery.guarantee": "at-least-once",
+          ...NO_REFILL
+        })
         const mirror = world.runAs({}, { untilCaughtUp: true })
         world.east.createTopic("orders")
         world.append("orders", 0, "a", "b", "c", "d", "e")

@@ -1,7 +1,8 @@
 /**
- * An ordinary company runs with the file that `init` writes, moves to west, runs there, and moves back. Nothing is wrong at any time.
+ * An ordinary company runs with a minimal file or the one that `init` writes, moves to west, runs there, and moves back. Nothing is wrong at any time.
  * So no screen may ask for attention, no command may refuse, and no group may skip or repeat a record.
  */
+import { writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert, expect, onTestFinished } from "vitest"
 import { startOffsets } from "../../../kit/admin.ts"
@@ -40,10 +41,18 @@ const assertAccepted = ({ code, err, out }: CliEnd): void => {
   expect.soft(out + err).not.toMatch(/delete \S+ on "(east|west)"\./)
 }
 
-const startService = async (east: KafkaCluster, west: KafkaCluster): Promise<Onceover> => {
+type FileKind = "init's" | "minimal"
+
+const startService = async (east: KafkaCluster, west: KafkaCluster, kind: FileKind): Promise<Onceover> => {
   const file = join(east.logDir, "onceover.yaml")
-  const clusters = `--source ${east.bootstrap} --source-alias east --target ${west.bootstrap} --target-alias west`
-  assertAccepted(await runCli(["init", ...clusters.split(" "), "--for", "recovery", "--out", file]))
+  if (kind === "minimal") {
+    const clusters = { east: { "bootstrap.servers": east.bootstrap }, west: { "bootstrap.servers": west.bootstrap } }
+    const flow = { source: "east", target: "west", topics: [".*"], "replication.policy": "identity" }
+    writeFileSync(file, JSON.stringify({ clusters, flows: [flow] }))
+  } else {
+    const clusters = `--source ${east.bootstrap} --source-alias east --target ${west.bootstrap} --target-alias west`
+    assertAccepted(await runCli(["init", ...clusters.split(" "), "--for", "recovery", "--out", file]))
+  }
   const service = await startOnFile(file)
   onTestFinished(service.dispose)
   await until(service.status, { what: () => `the service to respond\n${service.output()}` })
@@ -100,7 +109,11 @@ const assertEachRecordIsReadOnce = (teams: Teams): void => {
 }
 
 /** `mode` is the one that `init` must choose for this version of Kafka. */
-export const runRoundTrip = async (version: string, mode: "share" | "consumer"): Promise<void> => {
+export const runRoundTrip = async (
+  version: string,
+  mode: "share" | "consumer",
+  kind: FileKind = "init's"
+): Promise<void> => {
   const [east, west] = await startClusters([
     { name: "east", version, hasKafkaDefaults: true, properties: { ...BROKER, ...EAST } },
     { name: "west", version, hasKafkaDefaults: true, properties: { ...BROKER, ...WEST } }
@@ -110,7 +123,7 @@ export const runRoundTrip = async (version: string, mode: "share" | "consumer"):
   onTestFinished(() => teams.stop())
   await teams.setUp(east)
   await Promise.all(["clicks", "traces"].map((topic) => awaitDeletion(east, topic)))
-  const service = await startService(east, west)
+  const service = await startService(east, west, kind)
   const screens = watchScreens(service)
   onTestFinished(screens.stop)
   const company = { teams, service, screens }

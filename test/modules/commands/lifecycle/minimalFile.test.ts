@@ -18,19 +18,22 @@ const makeWorld = Effect.gen(function*() {
   return { east, west, file, catchUp: ["onceover", "run", file, "--until-caught-up"] }
 })
 
-itVirtual("promote refuses while a group would skip the records that a test has read on the target", () =>
-  Effect.gen(function*() {
-    const { catchUp, east, file, west } = yield* makeWorld
-    yield* east.consumeThrough("app", "orders", "a")
-    yield* succeed(catchUp)
-    yield* west.consumeThrough("app", "orders", "e")
+itVirtual(
+  "promote refuses while a group would skip the records that a test has read on the target",
+  () =>
+    Effect.gen(function*() {
+      const { catchUp, east, file, west } = yield* makeWorld
+      yield* east.consumeThrough("app", "orders", "a")
+      yield* succeed(catchUp)
+      yield* west.consumeThrough("app", "orders", "e")
 
-    const finding = (yield* runProgram(["promote", file], 1)).find("group-ahead", "app")
-    assert.include(finding, { outcome: "stops", records: 4 })
-    yield* succeed(finding.remedies.find(({ command }) => command !== undefined)!.command!)
-    yield* runProgram(["promote", file], 0)
-    assert.strictEqual(west.unread("app", "orders"), "bcde")
-  }))
+      const finding = (yield* runProgram(["promote", file], 1)).find("group-ahead", "app")
+      assert.include(finding, { outcome: "stops", records: 4 })
+      yield* succeed(finding.remedies.find(({ command }) => command !== undefined)!.command!)
+      yield* runProgram(["promote", file], 0)
+      assert.strictEqual(west.unread("app", "orders"), "bcde")
+    })
+)
 
 itVirtual("a wrong target address appends nothing to a live topic", () =>
   Effect.gen(function*() {
