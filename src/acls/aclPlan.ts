@@ -1,8 +1,8 @@
 /** Plans every change to the target's ACLs: the copies and the write blocks. Pure. */
-import { type FlowCommands, readCommands } from "../flow/commands/flowCommands.ts"
+import { type FlowCommands, readCommands } from "../flow/state/flowCommands.ts"
 import type { ControlRecord, ControlRecords } from "../flow/control/recordKind.ts"
 import { CopiedAclRecord, RevokedAclRecord, WritableTopicRecord } from "./controlRecords.ts"
-import { TargetNamesRecord } from "../topics/controlRecords.ts"
+import { TargetNamesRecord } from "../flow/state/topicRecords.ts"
 import { listEverStoredTopics } from "../topics/storedTopics.ts"
 import { type Acl, aclKey, aclOfKey, isAllow, isDeny, isOnTopics, omitAcls, toLiteral, TOPIC_RESOURCE } from "./acl.ts"
 import { type AclContext, copiesAll, listCopiedAcls, type SourceAcls, type TargetAcls } from "./aclState.ts"

@@ -2,7 +2,7 @@
 import { Effect } from "effect"
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
 import { orIfDenied } from "../kafka/wire/denied.ts"
-import { readCommands } from "../flow/commands/flowCommands.ts"
+import { readCommands } from "../flow/state/flowCommands.ts"
 import { CopiedAclRecord } from "./controlRecords.ts"
 import type { ConnectedFlow } from "../topics/connectedFlow.ts"
 import { aclKey, omitAcls } from "./acl.ts"

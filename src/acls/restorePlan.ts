@@ -9,7 +9,7 @@ import { isLimitedBy } from "./denies.ts"
 import { type ClusterAccess, makeMirrorAcls, makeOpenFilter, toTargetPattern } from "./openTarget.ts"
 import type { AclRoute } from "./topicCopies.ts"
 import { LAST_REFRESH, makePermission } from "../topics/permission.ts"
-import { OwnershipRecord } from "../topics/controlRecords.ts"
+import { OwnershipRecord } from "../flow/state/topicRecords.ts"
 
 const selectOnTopics = (
   acls: ReadonlyArray<Acl>,

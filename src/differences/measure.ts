@@ -5,13 +5,13 @@
  * A merged run of a map does not say where each of its records is, so it counts only as a whole. Commands first restore the runs at
  * both log start offsets from the history topic.
  */
-import { findPassedOver } from "../flow/commands/cuts.ts"
-import { findOpenings, type Opening } from "../flow/commands/directions.ts"
-import { findReplay } from "../flow/commands/replays.ts"
+import { findPassedOver } from "../flow/state/cuts.ts"
+import { findOpenings, type Opening } from "../flow/state/directions.ts"
+import { findReplay } from "../flow/state/replays.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import type { IdentifiedPartition } from "../kafka/group/fetch/fetchPartition.ts"
 import { partitionNameOf, type TopicPartition } from "../kafka/wire/partitionName.ts"
-import { StartPositionRecord } from "../topics/controlRecords.ts"
+import { StartPositionRecord } from "../flow/state/topicRecords.ts"
 import { replacedBelow } from "../topics/targetIds.ts"
 import { between, EMPTY, endOf, intersect, type RangeSet, rangeSet, union } from "../util/offsetRanges.ts"
 import { findRuns } from "../offsets/bounds.ts"

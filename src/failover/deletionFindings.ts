@@ -1,7 +1,7 @@
 /** What users have deleted on the source, and applications would still find on the target. Pure. */
 import { listFirst } from "../util/text.ts"
 import { partitionName } from "../kafka/wire/partitionName.ts"
-import { readMovedGroups } from "../flow/commands/movedGroups.ts"
+import { readMovedGroups } from "../flow/state/movedGroups.ts"
 import { aboutGroup, aboutTopic, type Finding, IF_INTENDED, makeFinding } from "../flow/findings/finding.ts"
 import type { DeletedTopicCopy } from "../offsets/deletedTopics.ts"
 import type { GroupInventory, ListedGroup } from "./groupInventory.ts"

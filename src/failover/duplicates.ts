@@ -1,7 +1,7 @@
 /** Finds the copies that still have records from before a replay of those records. A comparison leaves these out. Needs only the target. */
 import { Effect } from "effect"
-import { ReplayStartRecord } from "../flow/commands/controlRecords.ts"
-import { findReplay, mirroredBefore, replayKey } from "../flow/commands/replays.ts"
+import { ReplayStartRecord } from "../flow/state/commandRecords.ts"
+import { findReplay, mirroredBefore, replayKey } from "../flow/state/replays.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import { aboutTopic, type Finding, makeFinding } from "../flow/findings/finding.ts"
 import { findTopics } from "../kafka/admin/findTopics.ts"

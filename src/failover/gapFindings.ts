@@ -1,7 +1,7 @@
 /** The source gaps that the flow has stored, as one finding for each topic and code. Pure; it needs only the target. */
 import { pluralize } from "../util/plural.ts"
 import { aboutTopic, type Finding, makeFinding } from "../flow/findings/finding.ts"
-import { ACCEPT_GAP, listStoredGaps, type StoredGap } from "../flow/storedGaps.ts"
+import { ACCEPT_GAP, listStoredGaps, type StoredGap } from "../flow/state/storedGaps.ts"
 import { listUsedTopics, type TopicSnapshot } from "./snapshot.ts"
 
 export const reportGaps = (

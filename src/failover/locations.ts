@@ -1,7 +1,7 @@
 /** On which cluster the clients of each topic and group belong. Pure. */
 import type { FailoverStatus, GroupLocation, TopicLocation } from "../metrics/failoverStatus.ts"
-import { readCommands } from "../flow/commands/flowCommands.ts"
-import { toTopicState } from "../flow/commands/topicStates.ts"
+import { readCommands } from "../flow/state/flowCommands.ts"
+import { toTopicState } from "../flow/state/topicStates.ts"
 import { knownOr } from "../flow/findings/observed.ts"
 import { listTopicsOf } from "./groupInventory.ts"
 import type { FailoverSnapshot } from "./snapshot.ts"

@@ -8,7 +8,7 @@ import { aboutTopic, type Finding, makeFinding, type Remedy } from "../flow/find
 import { knownOr } from "../flow/findings/observed.ts"
 import { inOrder } from "../flow/findings/remedy.ts"
 import { type CopyChange, listUncomparedChanges } from "../sync/changedCopies.ts"
-import { findLastGeneration } from "../flow/commands/replays.ts"
+import { findLastGeneration } from "../flow/state/replays.ts"
 import { listSourcePartitions } from "../topics/selectTopics.ts"
 import { adviseOnDestructive } from "./configFindings.ts"
 import { type FailoverSnapshot, listUsedTopics, type TopicSnapshot } from "./snapshot.ts"

@@ -1,7 +1,7 @@
 /** Finds the recreated copies whose replay has not caught up. Such a copy lacks more than its lag suggests: its oldest records too. */
 import { Effect } from "effect"
 import { makeCommand } from "../flow/findings/commandText.ts"
-import { findReplay, type Replay, replayStartKey, writesTo } from "../flow/commands/replays.ts"
+import { findReplay, type Replay, replayStartKey, writesTo } from "../flow/state/replays.ts"
 import { aboutTopic, type Finding, makeFinding } from "../flow/findings/finding.ts"
 import { readGroupProgress } from "../kafka/admin/groupProgress.ts"
 import { listReachableHighWatermarks, listReachableStartOffsets } from "../kafka/admin/listOffsets.ts"

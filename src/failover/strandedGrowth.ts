@@ -2,7 +2,7 @@
  * Notices a producer that still writes to the old primary. Records past a cut do not show that, because a forced failover leaves
  * those that were in flight. Only records that are added between two checks do. It sends no request.
  */
-import { listCurrentCuts } from "../flow/commands/cuts.ts"
+import { listCurrentCuts } from "../flow/state/cuts.ts"
 import { aboutTopic, type Finding, makeFinding } from "../flow/findings/finding.ts"
 import { formatTime } from "../util/text.ts"
 import type { FailoverSnapshot } from "./snapshot.ts"

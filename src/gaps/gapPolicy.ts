@@ -7,7 +7,7 @@
  * Every process derives that from the stored gap, so the block outlasts a restart, and ends once the record shows the gap as accepted.
  */
 import { Clock, Effect, Semaphore } from "effect"
-import { getTurn } from "../flow/commands/turns.ts"
+import { getTurn } from "../flow/state/turns.ts"
 import type { ResolvedFlow } from "../config/types.ts"
 import type { Log } from "../util/log.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
@@ -20,7 +20,7 @@ import {
   makeGapRules,
   type StoredGap,
   toGapRecord
-} from "../flow/storedGaps.ts"
+} from "../flow/state/storedGaps.ts"
 import type { FoundGap } from "./sourceGaps.ts"
 import { partitionNameOf } from "../kafka/wire/partitionName.ts"
 import { Signal } from "../util/signal.ts"

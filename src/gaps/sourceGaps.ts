@@ -12,9 +12,9 @@ import type { Log } from "../util/log.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { partitionName, partitionNameOf, type SourcePartition } from "../kafka/wire/partitionName.ts"
-import { describeNotReplayed } from "../flow/commands/replays.ts"
+import { describeNotReplayed } from "../flow/state/replays.ts"
 import { accountFor, type PartitionFacts } from "../flow/account.ts"
-import type { GapRules, StoredGap } from "../flow/storedGaps.ts"
+import type { GapRules, StoredGap } from "../flow/state/storedGaps.ts"
 import { isPurgedByStreams } from "../kafka/admin/streamsPurges.ts"
 
 /** What a detector passes to the gap policy. With `isAccepted`, the gap is reported but never blocks its partition. */

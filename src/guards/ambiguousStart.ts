@@ -1,6 +1,6 @@
 /** Warns before the flow stores a start that depends on the order of keys. The topic refresh does so for topics that appear later. */
 import { Effect } from "effect"
-import { StartPositionRecord } from "../topics/controlRecords.ts"
+import { StartPositionRecord } from "../flow/state/topicRecords.ts"
 import { reportStartConflicts } from "../topics/startConflicts.ts"
 import type { Guard } from "./guard.ts"
 

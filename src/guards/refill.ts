@@ -3,8 +3,8 @@
  * until its new id is stored (topics/refillGate.ts), so after a crash the next topic refresh finds the copy as it was.
  */
 import { Effect } from "effect"
-import { DirectionRecord } from "../flow/commands/controlRecords.ts"
-import { findClaimedGeneration } from "../flow/commands/replays.ts"
+import { DirectionRecord } from "../flow/state/commandRecords.ts"
+import { findClaimedGeneration } from "../flow/state/replays.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import { aboutTopic, type Finding, makeFinding } from "../flow/findings/finding.ts"
 import { readEndOffsets } from "../kafka/admin/endOffsets.ts"

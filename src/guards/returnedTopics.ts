@@ -6,7 +6,7 @@
  * The group's offsets are read before the flow's own progress, which therefore covers whatever its other processes have acknowledged.
  */
 import { Effect } from "effect"
-import { findReplay } from "../flow/commands/replays.ts"
+import { findReplay } from "../flow/state/replays.ts"
 import type { FlowRecords } from "../flow/control/otherControlTopics.ts"
 import { aboutFlow, type Finding, makeFinding } from "../flow/findings/finding.ts"
 import { readGroupProgress } from "../kafka/admin/groupProgress.ts"
@@ -25,7 +25,7 @@ import { endOf } from "../util/offsetRanges.ts"
 import { listTopics } from "../util/plural.ts"
 import type { Facts } from "./facts.ts"
 import { type Guard, NO_FINDINGS } from "./guard.ts"
-import { readCommands } from "../flow/commands/flowCommands.ts"
+import { readCommands } from "../flow/state/flowCommands.ts"
 
 type Topics = ReadonlyArray<MirroredTopic>
 

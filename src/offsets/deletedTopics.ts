@@ -5,7 +5,7 @@
  * them after a failover. The control topic has every id that the name has had, and the offset map shows where each id's copies end.
  */
 import { partitionNameOf, type TopicPartition } from "../kafka/wire/partitionName.ts"
-import { DirectionRecord } from "../flow/commands/controlRecords.ts"
+import { DirectionRecord } from "../flow/state/commandRecords.ts"
 import { findTargetId } from "../topics/targetIds.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { readIdentities } from "../topics/topicIds.ts"

@@ -1,6 +1,6 @@
 /** From which target offset on the offset map lists every copy, so that any other record there is foreign. Pure. */
-import { findPassedOver } from "../flow/commands/cuts.ts"
-import { findOpenings } from "../flow/commands/directions.ts"
+import { findPassedOver } from "../flow/state/cuts.ts"
+import { findOpenings } from "../flow/state/directions.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { listStoredRoutes } from "../topics/targetIds.ts"

@@ -5,7 +5,7 @@
  * aside, except those below `keptBelow`, which the replay does not copy again. So an entry without offsets is enough to apply a
  * replay.
  */
-import { keptBelow, listReplays } from "../flow/commands/replays.ts"
+import { keptBelow, listReplays } from "../flow/state/replays.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import type { OffsetMap } from "./offsetMap.ts"
 import type { SourceEntry } from "./record.ts"

@@ -8,13 +8,13 @@
  * lost records 90 to 99, followed by the new records from 90 on. A group at source offset 95 may have read five of either.
  * `ReadEvidence` has what can show which lost records it has read, and all others count as unread.
  */
-import { DirectionRecord } from "../flow/commands/controlRecords.ts"
-import { findReplay, listReplayHistory } from "../flow/commands/replays.ts"
+import { DirectionRecord } from "../flow/state/commandRecords.ts"
+import { findReplay, listReplayHistory } from "../flow/state/replays.ts"
 import { partitionNameOf } from "../kafka/wire/partitionName.ts"
 import { findTargetId } from "../topics/targetIds.ts"
 import { readIdentities } from "../topics/topicIds.ts"
 import { between, type RangeSet, subtract, union } from "../util/offsetRanges.ts"
-import { findReusedFrom } from "../flow/storedGaps.ts"
+import { findReusedFrom } from "../flow/state/storedGaps.ts"
 import type { ResumeRequest } from "./bounds.ts"
 import { generationOf, targetMapOf } from "./offsetMap.ts"
 import { toTargetRanges } from "./run.ts"

@@ -8,7 +8,7 @@
  * topic (`findOtherWriter`).
  */
 import { partitionNameOf, type TopicPartition } from "../kafka/wire/partitionName.ts"
-import { findReplay } from "../flow/commands/replays.ts"
+import { findReplay } from "../flow/state/replays.ts"
 import { controlTopicName } from "../flow/control/controlLog.ts"
 import {
   type BoundName,

@@ -10,8 +10,8 @@
  */
 import { between, EMPTY, intersect, type RangeSet, subtract, union } from "../util/offsetRanges.ts"
 import { partitionNameOf, type TopicPartition } from "../kafka/wire/partitionName.ts"
-import { findPassedOver, otherFlowCutKey } from "../flow/commands/cuts.ts"
-import { PassedCutRecord } from "../flow/commands/controlRecords.ts"
+import { findPassedOver, otherFlowCutKey } from "../flow/state/cuts.ts"
+import { PassedCutRecord } from "../flow/state/commandRecords.ts"
 import type { BoundName, ResumeRequest } from "./bounds.ts"
 import { listCopies, selectArchived } from "./copyIndex.ts"
 import { startAfter } from "./otherDirection.ts"

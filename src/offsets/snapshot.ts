@@ -4,7 +4,7 @@ import type { IdentifiedPartition } from "../kafka/group/fetch/fetchPartition.ts
 import { firstUncovered } from "../util/offsetRanges.ts"
 import type { TopicMetadata } from "../kafka/wire/cluster.ts"
 import { partitionName, type TopicPartition } from "../kafka/wire/partitionName.ts"
-import type { Cut } from "../flow/commands/cuts.ts"
+import type { Cut } from "../flow/state/cuts.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import type { PeriodEnds } from "./periods.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"

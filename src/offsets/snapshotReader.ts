@@ -16,7 +16,7 @@ import {
 import type { Cluster } from "../kafka/wire/cluster.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { partitionIndexes, partitionName, partitionNameOf } from "../kafka/wire/partitionName.ts"
-import { isCutIn, listCuts, listOpenCuts } from "../flow/commands/cuts.ts"
+import { isCutIn, listCuts, listOpenCuts } from "../flow/state/cuts.ts"
 import type { ControlLog } from "../flow/control/controlLog.ts"
 import { readPeriods } from "./periods.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"

@@ -3,7 +3,7 @@
  * snapshot, and fetches the offsets about which the rules need to know more.
  */
 import { Effect } from "effect"
-import { findOpenings } from "../flow/commands/directions.ts"
+import { findOpenings } from "../flow/state/directions.ts"
 import { type ProgressMap, readReachableProgress } from "../kafka/admin/groupProgress.ts"
 import type { IdentifiedPartition } from "../kafka/group/fetch/fetchPartition.ts"
 import { between, intersect, type RangeSet, size, subtract } from "../util/offsetRanges.ts"

@@ -20,7 +20,7 @@ import {
   toTargetPartition,
   type TranslationSnapshot
 } from "./snapshot.ts"
-import { findOpenings } from "../flow/commands/directions.ts"
+import { findOpenings } from "../flow/state/directions.ts"
 
 /** The maps of the copies and of the originals. */
 const listRuns = (snapshot: TranslationSnapshot, request: ResumeRequest): ReadonlyArray<Runs> =>

@@ -5,7 +5,7 @@
 import type { SourcePartition } from "../kafka/wire/partitionName.ts"
 import type { LedgerView } from "../txn/ledger/positions.ts"
 import { between, EMPTY, intersect, type RangeSet, rangeSet, subtract } from "../util/offsetRanges.ts"
-import { findReplay, listReplayHistory, replayKey } from "../flow/commands/replays.ts"
+import { findReplay, listReplayHistory, replayKey } from "../flow/state/replays.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import { sourceEndOf } from "../offsets/run.ts"
 import type { Runs } from "../offsets/runs.ts"

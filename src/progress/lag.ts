@@ -20,7 +20,7 @@ import {
 import { type ProgressMap, readGroupProgress } from "../kafka/admin/groupProgress.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { accountFor, type PartitionFacts } from "../flow/account.ts"
-import type { Cut } from "../flow/commands/cuts.ts"
+import type { Cut } from "../flow/state/cuts.ts"
 import type { ListDone } from "../gaps/doneOffsets.ts"
 import type { SourceMonitor } from "../gaps/sourceMonitor.ts"
 import { findGap, type FoundGap, suggestsGap, toFoundGap } from "../gaps/sourceGaps.ts"

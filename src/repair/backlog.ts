@@ -12,7 +12,7 @@
  * checked one on, and the redelivered ones, less those that the evidence lists as done.
  */
 import { Effect } from "effect"
-import { findReplay, keptBelow } from "../flow/commands/replays.ts"
+import { findReplay, keptBelow } from "../flow/state/replays.ts"
 import type { ControlRecord } from "../flow/control/recordKind.ts"
 import { type ShareStartOffset, shareStartOffsets } from "../kafka/admin/groupOffsets.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
@@ -21,7 +21,7 @@ import { nowMs } from "../kafka/wire/retry.ts"
 import { readRedelivered } from "./redeliveries.ts"
 import type { Delivery } from "../mirror/sources/delivery.ts"
 import { isRepair } from "../mirror/sources/fetchHole.ts"
-import { SkipToStartRecord } from "../topics/controlRecords.ts"
+import { SkipToStartRecord } from "../flow/state/topicRecords.ts"
 import { listSourcePartitions } from "../topics/selectTopics.ts"
 import {
   between,

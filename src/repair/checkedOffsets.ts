@@ -6,7 +6,7 @@
  * stored as redelivered, which the group may have archived (redeliveries.ts). The checked offsets hold whichever evidence the flow
  * has, so no change of the offset map moves them.
  */
-import { findReplay } from "../flow/commands/replays.ts"
+import { findReplay } from "../flow/state/replays.ts"
 import type { ControlRecord, ControlRecords } from "../flow/control/recordKind.ts"
 import { type PartitionById, partitionIndexes, type SourcePartition } from "../kafka/wire/partitionName.ts"
 import { readRedelivered } from "./redeliveries.ts"

@@ -5,7 +5,7 @@
  * share coordinator's state show more.
  */
 import { Effect } from "effect"
-import { findReplay } from "../flow/commands/replays.ts"
+import { findReplay } from "../flow/state/replays.ts"
 import { type EndOffsets, hasReachedLso, readEndOffsets } from "../kafka/admin/endOffsets.ts"
 import { type ShareStartOffset, shareStartOffsets } from "../kafka/admin/groupOffsets.ts"
 import { listReachableStartOffsets } from "../kafka/admin/listOffsets.ts"

@@ -7,9 +7,9 @@
  */
 import { Effect } from "effect"
 import { offsetModeOf } from "../config/offsetMode.ts"
-import { ReplayRecord } from "../flow/commands/controlRecords.ts"
-import { readCommands } from "../flow/commands/flowCommands.ts"
-import { findReplay, listReplayHistory } from "../flow/commands/replays.ts"
+import { ReplayRecord } from "../flow/state/commandRecords.ts"
+import { readCommands } from "../flow/state/flowCommands.ts"
+import { findReplay, listReplayHistory } from "../flow/state/replays.ts"
 import { orderRecords } from "../flow/commands/sender.ts"
 import { listProcesses } from "../flow/control/otherProcesses.ts"
 import type { ControlRecord, ControlRecords } from "../flow/control/recordKind.ts"

@@ -4,8 +4,8 @@
  * Each replay of a partition is a new generation. Its request stores the source offsets to mirror again (`from` up to `to`), which
  * offsets already have a copy in the target topic, and the replay to which `--cancel` returns.
  */
-import { ReplayRecord, ReplayStartRecord } from "../flow/commands/controlRecords.ts"
-import { findOpenings } from "../flow/commands/directions.ts"
+import { ReplayRecord, ReplayStartRecord } from "../flow/state/commandRecords.ts"
+import { findOpenings } from "../flow/state/directions.ts"
 import {
   findReplay,
   isClaimed,
@@ -14,11 +14,11 @@ import {
   mirroredBefore,
   type Replay,
   replayKey
-} from "../flow/commands/replays.ts"
+} from "../flow/state/replays.ts"
 import type { ControlRecord, ControlRecords } from "../flow/control/recordKind.ts"
 import type { SourcePartition } from "../kafka/wire/partitionName.ts"
 import { between, endOf, intersect, union } from "../util/offsetRanges.ts"
-import { findReusedFrom } from "../flow/storedGaps.ts"
+import { findReusedFrom } from "../flow/state/storedGaps.ts"
 import type { MirroredPart, ReplayTarget } from "./replayFacts.ts"
 
 export interface WantedReplay {

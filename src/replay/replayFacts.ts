@@ -1,7 +1,7 @@
 /** Reads what a replay's request depends on, for `onceover replay` and for a flow that orders one itself. Changes nothing. */
 import { Effect } from "effect"
 import { startOf } from "../config/flowStart.ts"
-import type { Replay } from "../flow/commands/replays.ts"
+import type { Replay } from "../flow/state/replays.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import { findTopics } from "../kafka/admin/findTopics.ts"
 import { readGroupProgress } from "../kafka/admin/groupProgress.ts"

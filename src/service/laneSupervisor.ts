@@ -10,7 +10,7 @@
  * A lane that fails is not replaced. Its error fails the flow, which flowSupervisor.ts restarts.
  */
 import { Deferred, Effect, Fiber } from "effect"
-import { selectPermitted } from "../flow/commands/flowCommands.ts"
+import { selectPermitted } from "../flow/state/flowCommands.ts"
 import { poll } from "../kafka/wire/poll.ts"
 import { toDoneLookup } from "../gaps/doneLookup.ts"
 import { StuckPartitions } from "../progress/stuckPartitions.ts"

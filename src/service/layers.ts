@@ -8,7 +8,7 @@ import { isMask } from "../config/transforms.ts"
 import type { ResolvedConfig } from "../config/types.ts"
 import { BlockedPartitions } from "../catchUp/blockedPartitions.ts"
 import { formatCommand } from "../flow/findings/commandText.ts"
-import { readCommands, selectPermitted } from "../flow/commands/flowCommands.ts"
+import { readCommands, selectPermitted } from "../flow/state/flowCommands.ts"
 import { CommandFollower } from "../flow/commands/follower.ts"
 import { makeRandomId } from "../flow/commands/sender.ts"
 import { listTopicReplays, startReplays } from "./startReplays.ts"
@@ -64,7 +64,7 @@ import {
   Topics,
   Truncations
 } from "./services.ts"
-import { hasSelection, listClosedTopics } from "../flow/commands/directions.ts"
+import { hasSelection, listClosedTopics } from "../flow/state/directions.ts"
 import { blockNewTopics } from "../acls/changeBlocks.ts"
 import { protectNewTopics, protectOwnTopics } from "../acls/protectTopics.ts"
 import { planOnlyCopyRecords } from "../differences/onlyCopies.ts"

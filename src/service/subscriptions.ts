@@ -3,9 +3,9 @@
  * ends the lanes (laneSupervisor.ts), and a replay restarts the flow.
  */
 import { Deferred, Effect, FiberSet } from "effect"
-import { readCommands, selectPermitted } from "../flow/commands/flowCommands.ts"
-import { listPausedReplays } from "../flow/commands/replays.ts"
-import { toTopicState } from "../flow/commands/topicStates.ts"
+import { readCommands, selectPermitted } from "../flow/state/flowCommands.ts"
+import { listPausedReplays } from "../flow/state/replays.ts"
+import { toTopicState } from "../flow/state/topicStates.ts"
 import { RestartRequested } from "../flow/errors.ts"
 import { TOPIC_STATES, type TopicState } from "../metrics/status.ts"
 import { listFirst } from "../util/text.ts"

@@ -5,7 +5,7 @@
  * marker, and the source may then delete that marker, and aborted records after it, without costing the group a record.
  */
 import { Effect } from "effect"
-import { findOpenings } from "../flow/commands/directions.ts"
+import { findOpenings } from "../flow/state/directions.ts"
 import { fetchAt } from "../kafka/group/fetch/fetchPartition.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
 import { isOutOfRange, type WireError } from "../kafka/wire/errors.ts"

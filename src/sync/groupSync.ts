@@ -21,7 +21,7 @@ import { type GroupPosition, NOT_STARTED, type Positions } from "../kafka/admin/
 import type { Cluster } from "../kafka/wire/cluster.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { partitionNameOf } from "../kafka/wire/partitionName.ts"
-import { type FlowCommands, readCommands } from "../flow/commands/flowCommands.ts"
+import { type FlowCommands, readCommands } from "../flow/state/flowCommands.ts"
 import type { WithCommands } from "../flow/commands/follower.ts"
 import type { ResumeRequest } from "../offsets/bounds.ts"
 import { hasPassedLostCopies } from "../offsets/lostCopies.ts"

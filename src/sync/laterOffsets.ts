@@ -5,7 +5,7 @@
  * application has moved. It is not if the group was reset on the source, or if a test has used its id on the target.
  */
 import { Effect } from "effect"
-import type { FlowCommands } from "../flow/commands/flowCommands.ts"
+import type { FlowCommands } from "../flow/state/flowCommands.ts"
 import type { GroupPosition, Positions } from "../kafka/admin/groupOffsets.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { partitionNameOf } from "../kafka/wire/partitionName.ts"

@@ -10,9 +10,9 @@
  * (`findFirstCopy`). Nor is one that an earlier mirror may have synced.
  */
 import { Effect } from "effect"
-import { DirectionRecord, PromotedRecord } from "../flow/commands/controlRecords.ts"
-import { type Cut, listCuts } from "../flow/commands/cuts.ts"
-import { readCommands } from "../flow/commands/flowCommands.ts"
+import { DirectionRecord, PromotedRecord } from "../flow/state/commandRecords.ts"
+import { type Cut, listCuts } from "../flow/state/cuts.ts"
+import { readCommands } from "../flow/state/flowCommands.ts"
 import type { ControlRecord, ControlRecords } from "../flow/control/recordKind.ts"
 import { type GroupPosition, NOT_STARTED, type Positions } from "../kafka/admin/groupOffsets.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"

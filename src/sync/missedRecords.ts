@@ -1,6 +1,6 @@
 /** Judges the unread records that a group would miss on the target (differences/judge.ts). */
 import { Effect } from "effect"
-import { readCommands } from "../flow/commands/flowCommands.ts"
+import { readCommands } from "../flow/state/flowCommands.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { type ExpiryQuery, readExpiry } from "../differences/expiry.ts"
 import { judgeDifference } from "../differences/judge.ts"

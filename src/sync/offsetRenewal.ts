@@ -14,7 +14,7 @@ import { isDenied } from "../kafka/wire/denied.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { partitionNameOf } from "../kafka/wire/partitionName.ts"
 import { nowMs } from "../kafka/wire/retry.ts"
-import type { FlowCommands } from "../flow/commands/flowCommands.ts"
+import type { FlowCommands } from "../flow/state/flowCommands.ts"
 import type { WithCommands } from "../flow/commands/follower.ts"
 import { commitGroup, forEachBatch, GROUPS_PER_BATCH } from "./groupCommit.ts"
 

@@ -8,8 +8,8 @@
  */
 import { Effect } from "effect"
 import { oppositeOf } from "../config/reverseFlow.ts"
-import type { FlowCommands } from "../flow/commands/flowCommands.ts"
-import { findReplay } from "../flow/commands/replays.ts"
+import type { FlowCommands } from "../flow/state/flowCommands.ts"
+import { findReplay } from "../flow/state/replays.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import { aboutGroup, type Finding, makeFinding } from "../flow/findings/finding.ts"
 import { fetchOffsetsOfGroups, type Positions } from "../kafka/admin/groupOffsets.ts"

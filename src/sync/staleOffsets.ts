@@ -6,7 +6,7 @@
  * epoch's end (KIP-320). Without an epoch, an offset is known to be stale only while it is past the end of the log.
  */
 import { Effect } from "effect"
-import { findReplay } from "../flow/commands/replays.ts"
+import { findReplay } from "../flow/state/replays.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import { type EpochEnd, readEpochEnds } from "../kafka/admin/epochEnds.ts"
 import type { GroupPosition, Positions } from "../kafka/admin/groupOffsets.ts"
@@ -14,7 +14,7 @@ import { listReachableHighWatermarks } from "../kafka/admin/listOffsets.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { partitionNameOf } from "../kafka/wire/partitionName.ts"
-import { findReusedFrom, listStoredGaps, type StoredGap } from "../flow/storedGaps.ts"
+import { findReusedFrom, listStoredGaps, type StoredGap } from "../flow/state/storedGaps.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { type Observed, toKnown, toUnknown } from "../flow/findings/observed.ts"
 

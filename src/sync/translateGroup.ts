@@ -1,5 +1,5 @@
 /** Makes the first translation of a group's offsets, from the offset map in memory. compareOffsets.ts takes it from there. Pure. */
-import type { FlowCommands } from "../flow/commands/flowCommands.ts"
+import type { FlowCommands } from "../flow/state/flowCommands.ts"
 import type { Observed } from "../flow/findings/observed.ts"
 import { type GroupPosition, NOT_STARTED, type Positions } from "../kafka/admin/groupOffsets.ts"
 import { partitionNameOf } from "../kafka/wire/partitionName.ts"

@@ -10,7 +10,7 @@ import { listReachableStartOffsets } from "../kafka/admin/listOffsets.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
 import { partitionName, partitionNameOf } from "../kafka/wire/partitionName.ts"
 import { nowMs } from "../kafka/wire/retry.ts"
-import type { FlowCommands } from "../flow/commands/flowCommands.ts"
+import type { FlowCommands } from "../flow/state/flowCommands.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import type { GroupOffset } from "./groupOffset.ts"
 

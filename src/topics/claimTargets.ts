@@ -13,7 +13,7 @@
 import { Effect, Result } from "effect"
 import type { ControlRecord, ControlRecords } from "../flow/control/recordKind.ts"
 import { listOtherRoutes, listTargetNames } from "../mirror/transforms/routed.ts"
-import { OnlyCopyRecord, OwnershipRecord } from "./controlRecords.ts"
+import { OnlyCopyRecord, OwnershipRecord } from "../flow/state/topicRecords.ts"
 import {
   type Examination,
   type ExamineOptions,
@@ -32,7 +32,7 @@ import {
   type TargetRef
 } from "./ownership.ts"
 import type { MirroredTopic, TopicProblem } from "./selectTopics.ts"
-import { PassedOverRecord } from "../flow/commands/controlRecords.ts"
+import { PassedOverRecord } from "../flow/state/commandRecords.ts"
 import { checkHasHadRecords } from "../kafka/admin/hasHadRecords.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
 import { findTopics } from "../kafka/admin/findTopics.ts"

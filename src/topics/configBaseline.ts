@@ -11,7 +11,7 @@
  */
 import { MIN_ISR, UNCLEAN_ELECTION } from "../kafka/admin/createTopics.ts"
 import type { ConfigValues, DescribedConfig } from "../kafka/admin/describeConfigs.ts"
-import type { ConfigBaselineRecord } from "./controlRecords.ts"
+import type { ConfigBaselineRecord } from "../flow/state/topicRecords.ts"
 import { type ConfigChange, isOverride } from "./configs.ts"
 import { CLEANUP_POLICY, deletesMore, isStricter, TOPIC_LIMITS } from "./topicLimits.ts"
 

@@ -20,7 +20,7 @@ import {
   nameBeforeRouting,
   type RoutedTopic
 } from "../mirror/transforms/routed.ts"
-import { NamedRouteRecord } from "./controlRecords.ts"
+import { NamedRouteRecord } from "../flow/state/topicRecords.ts"
 import { sourcesByTarget } from "./destinations.ts"
 import { readIdentities, migrateZeroIdRecords } from "./topicIds.ts"
 import type { MirroredTopic, TopicProblem } from "./selectTopics.ts"
@@ -31,7 +31,7 @@ import { compareTargetIds, hasStoredId, toTopicRoute } from "./targetIds.ts"
 import { makeTargetTopics, type TargetTopics } from "./targetTopics.ts"
 import type { Log } from "../util/log.ts"
 import type { FlowState } from "../flow/status/flowState.ts"
-import { isAdopted } from "../flow/commands/directions.ts"
+import { isAdopted } from "../flow/state/directions.ts"
 import { aboutTopic, describeForLog } from "../flow/findings/finding.ts"
 import { isApplicationTopic } from "./adoption.ts"
 import { describeWithheld } from "./withheldTopics.ts"

@@ -3,10 +3,10 @@
  * and a deployment is rolled back to the earlier file after a move. Changes nothing.
  */
 import { Effect } from "effect"
-import { isCutIn, listCuts } from "../flow/commands/cuts.ts"
+import { isCutIn, listCuts } from "../flow/state/cuts.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
-import { OwnershipRecord } from "./controlRecords.ts"
+import { OwnershipRecord } from "../flow/state/topicRecords.ts"
 import { listWriters, type OtherFlows, readOtherFlows } from "./otherFlows.ts"
 import { indexOwnership, isLaterPromotion, type Ownership, type TargetRef } from "./ownership.ts"
 import { findTargetId, listStoredRoutes } from "./targetIds.ts"

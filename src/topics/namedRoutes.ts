@@ -3,7 +3,7 @@
  * first writes there. The leader then raises the target topic's limits, and protects it.
  */
 import type { ControlRecords } from "../flow/control/recordKind.ts"
-import { NamedRouteRecord } from "./controlRecords.ts"
+import { NamedRouteRecord } from "../flow/state/topicRecords.ts"
 import type { MirroredTopic } from "./selectTopics.ts"
 
 /** Lists each topic once for each target topic that a transform has named for it. */

@@ -9,7 +9,7 @@
 import { compilePatterns } from "../config/pattern.ts"
 import { isSameNode } from "../config/sameCluster.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
-import { DirectionRecord } from "../flow/commands/controlRecords.ts"
+import { DirectionRecord } from "../flow/state/commandRecords.ts"
 import type { FlowClusters } from "../flow/connect.ts"
 import { ApplicationTopicRecord } from "../flow/control/controlRecords.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"

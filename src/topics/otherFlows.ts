@@ -9,9 +9,9 @@
 import { Effect, Result } from "effect"
 import { oppositeOf } from "../config/reverseFlow.ts"
 import type { ResolvedFlow } from "../config/types.ts"
-import { listOpenCuts } from "../flow/commands/cuts.ts"
-import { findEarlierPauses, readCommands } from "../flow/commands/flowCommands.ts"
-import { toTopicState } from "../flow/commands/topicStates.ts"
+import { listOpenCuts } from "../flow/state/cuts.ts"
+import { findEarlierPauses, readCommands } from "../flow/state/flowCommands.ts"
+import { toTopicState } from "../flow/state/topicStates.ts"
 import type { FlowClusters } from "../flow/connect.ts"
 import { LedgerGroupRecord } from "../flow/control/controlRecords.ts"
 import {

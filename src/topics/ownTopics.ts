@@ -3,10 +3,10 @@ import { Effect } from "effect"
 import type { ResolvedFlow } from "../config/types.ts"
 import type { Cluster, TopicMetadata } from "../kafka/wire/cluster.ts"
 import type { ControlRecord, ControlRecords } from "../flow/control/recordKind.ts"
-import { OwnTopicsRecord } from "./controlRecords.ts"
-import { PromotedRecord } from "../flow/commands/controlRecords.ts"
+import { OwnTopicsRecord } from "../flow/state/topicRecords.ts"
+import { PromotedRecord } from "../flow/state/commandRecords.ts"
 import { listStoredRoutes } from "./targetIds.ts"
-import { hasSelection } from "../flow/commands/directions.ts"
+import { hasSelection } from "../flow/state/directions.ts"
 import type { CommandSender } from "../flow/commands/sender.ts"
 
 /** Lists the topics of the target that the flow has never written. */

@@ -16,11 +16,11 @@
  */
 import { mayBeSameCluster } from "../config/sameCluster.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
-import { DirectionRecord, PassedOverRecord, PromotedRecord } from "../flow/commands/controlRecords.ts"
-import type { TargetUse } from "../flow/commands/topicStates.ts"
+import { DirectionRecord, PassedOverRecord, PromotedRecord } from "../flow/state/commandRecords.ts"
+import type { TargetUse } from "../flow/state/topicStates.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import { isTopicId, wasRecreated } from "../kafka/wire/topicId.ts"
-import { CreatedTopicRecord, OwnershipRecord, TargetNamesRecord } from "./controlRecords.ts"
+import { CreatedTopicRecord, OwnershipRecord, TargetNamesRecord } from "../flow/state/topicRecords.ts"
 import { listEverStoredTopics, type StoredTopic } from "./storedTopics.ts"
 import { findTargetId, listStoredRoutes } from "./targetIds.ts"
 

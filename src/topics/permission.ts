@@ -1,15 +1,15 @@
 /**
- * Decides whether a flow may do something to a target topic. Three things must agree: the topic's state (flow/commands/topicStates.ts),
+ * Decides whether a flow may do something to a target topic. Three things must agree: the topic's state (flow/state/topicStates.ts),
  * who uses the target topic (ownership.ts), and that the proof is about the topic that has the name now. Pure.
  *
  * The lanes and the checks of the source need only the state, and use `FlowCommands.may`: they get no topic that the flow may not
  * append to.
  */
-import { type FlowCommands, readCommands } from "../flow/commands/flowCommands.ts"
-import type { TargetUse, TopicAction } from "../flow/commands/topicStates.ts"
+import { type FlowCommands, readCommands } from "../flow/state/flowCommands.ts"
+import type { TargetUse, TopicAction } from "../flow/state/topicStates.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import { wasRecreated } from "../kafka/wire/topicId.ts"
-import { OwnershipRecord } from "./controlRecords.ts"
+import { OwnershipRecord } from "../flow/state/topicRecords.ts"
 import { indexOwnership } from "./ownership.ts"
 import { findTargetId, listStoredRoutes } from "./targetIds.ts"
 

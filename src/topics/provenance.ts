@@ -9,7 +9,7 @@
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
 import { SET_CLUSTER_ID } from "../kafka/admin/clusterIdentity.ts"
 import type { ConnectedFlow } from "./connectedFlow.ts"
-import { TargetRecreatedRecord } from "./controlRecords.ts"
+import { TargetRecreatedRecord } from "../flow/state/topicRecords.ts"
 import { findTargetId } from "./targetIds.ts"
 import type { MirroredTopic } from "./selectTopics.ts"
 import { loopsBack } from "./topology.ts"

@@ -7,7 +7,7 @@
 import { Latch } from "effect"
 import { offsetModeOf } from "../config/offsetMode.ts"
 import type { ResolvedFlow } from "../config/types.ts"
-import { findReplay } from "../flow/commands/replays.ts"
+import { findReplay } from "../flow/state/replays.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import type { TopicMetadata } from "../kafka/wire/cluster.ts"
 import { listUnpredictable, type RoutedTopic } from "../mirror/transforms/routed.ts"

@@ -19,11 +19,11 @@ import {
   RemoteTopicRecord,
   SkipToStartRecord,
   StartPositionRecord
-} from "./controlRecords.ts"
+} from "../flow/state/topicRecords.ts"
 import { Effect } from "effect"
 import type { Cluster, TopicMetadata } from "../kafka/wire/cluster.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
-import { readCommands } from "../flow/commands/flowCommands.ts"
+import { readCommands } from "../flow/state/flowCommands.ts"
 import { applyRouting, listTargetNames } from "../mirror/transforms/routed.ts"
 import { listTopicSpecs } from "./destinations.ts"
 import { describeTopicConfigs } from "../kafka/admin/describeConfigs.ts"
@@ -35,8 +35,8 @@ import { type Identities, readIdentities, type TargetResolution, resolveTargetTo
 import { mergeConfigs, type ConfigRules, configsAtCreation } from "./configs.ts"
 import { type CreationHooks, ensureTopics } from "../kafka/admin/createTopics.ts"
 import { type MirroredTopic, selectTopics, type TopicProblem } from "./selectTopics.ts"
-import { hasSelectionMoved, makeDirectionFilter } from "../flow/commands/directions.ts"
-import { DirectionRecord } from "../flow/commands/controlRecords.ts"
+import { hasSelectionMoved, makeDirectionFilter } from "../flow/state/directions.ts"
+import { DirectionRecord } from "../flow/state/commandRecords.ts"
 import { readAdoption } from "./adoption.ts"
 import { lookUpOrigins, planOriginRecords } from "./topicOrigins.ts"
 import { planSourceCluster } from "./sourceCluster.ts"

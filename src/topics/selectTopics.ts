@@ -10,7 +10,7 @@ import type { Cluster, TopicMetadata } from "../kafka/wire/cluster.ts"
 import type { RoutedTopic } from "../mirror/transforms/routed.ts"
 import { type Naming, OWN_OUTPUT } from "./naming.ts"
 import { partitionIndexes, type SourcePartition } from "../kafka/wire/partitionName.ts"
-import type { TargetUse } from "../flow/commands/topicStates.ts"
+import type { TargetUse } from "../flow/state/topicStates.ts"
 
 export interface MirroredTopic extends RoutedTopic {
   readonly source: string

@@ -1,8 +1,8 @@
 /** A failover of the whole flow leaves its heartbeat topics paused. Nothing waits for them, so the service sets them aside. */
 import type { ResolvedFlow } from "../config/types.ts"
-import { PromotedRecord } from "../flow/commands/controlRecords.ts"
-import { hasSelectionMoved } from "../flow/commands/directions.ts"
-import { readCommands } from "../flow/commands/flowCommands.ts"
+import { PromotedRecord } from "../flow/state/commandRecords.ts"
+import { hasSelectionMoved } from "../flow/state/directions.ts"
+import { readCommands } from "../flow/state/flowCommands.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import { isHeartbeatTopic, recallApplicationTopics } from "./naming.ts"
 

@@ -1,10 +1,10 @@
 /** The topics that a flow has stored in its control topic. It sends no request. */
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
-import { makeDirectionFilter } from "../flow/commands/directions.ts"
+import { makeDirectionFilter } from "../flow/state/directions.ts"
 import { SourceTopicRecord } from "../flow/control/controlRecords.ts"
 import type { ControlRecord, ControlRecords } from "../flow/control/recordKind.ts"
 import { applyRouting, type RoutedTopic } from "../mirror/transforms/routed.ts"
-import { TargetNamesRecord } from "./controlRecords.ts"
+import { TargetNamesRecord } from "../flow/state/topicRecords.ts"
 import { namingOf, recallApplicationTopics } from "./naming.ts"
 import { listStoredRoutes } from "./targetIds.ts"
 import { readIdentities } from "./topicIds.ts"

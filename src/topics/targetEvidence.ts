@@ -1,7 +1,7 @@
 /** Reads what the clusters show about the users of target topics, for examineTargets.ts. Each part is read once, on first use. */
 import { Effect } from "effect"
 import { oppositeOf } from "../config/reverseFlow.ts"
-import { hasSelectionMoved } from "../flow/commands/directions.ts"
+import { hasSelectionMoved } from "../flow/state/directions.ts"
 import { controlTopicName } from "../flow/control/controlLog.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import { findUnwritableTopics } from "../kafka/admin/authorizedOperations.ts"
@@ -19,7 +19,7 @@ import { listSourcePartitions, type MirroredTopic } from "./selectTopics.ts"
 import { listEverStoredTopics } from "./storedTopics.ts"
 import { readOtherFlows } from "./otherFlows.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
-import { DirectionRecord } from "../flow/commands/controlRecords.ts"
+import { DirectionRecord } from "../flow/state/commandRecords.ts"
 import { SourceTopicRecord } from "../flow/control/controlRecords.ts"
 import { isTopicId } from "../kafka/wire/topicId.ts"
 

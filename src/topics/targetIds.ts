@@ -7,7 +7,7 @@
  */
 import type { TopicMetadata } from "../kafka/wire/cluster.ts"
 import type { ControlRecords, ControlRecord } from "../flow/control/recordKind.ts"
-import { RoutedTargetIdRecord, TargetIdRecord, TargetRecreatedRecord } from "./controlRecords.ts"
+import { RoutedTargetIdRecord, TargetIdRecord, TargetRecreatedRecord } from "../flow/state/topicRecords.ts"
 import { isRerouted, type RoutedTopic } from "../mirror/transforms/routed.ts"
 import { ZERO_UUID } from "../kafka/wire/protocol/schema.ts"
 

@@ -9,7 +9,7 @@
 import type { ControlSettings } from "../config/controlSettings.ts"
 import { ZERO_UUID } from "../kafka/wire/protocol/schema.ts"
 import { isTopicId } from "../kafka/wire/topicId.ts"
-import { findReplay } from "../flow/commands/replays.ts"
+import { findReplay } from "../flow/state/replays.ts"
 import type { ControlRecords, ControlRecord, RecordKind } from "../flow/control/recordKind.ts"
 import {
   RoutedTargetIdRecord,
@@ -17,7 +17,7 @@ import {
   TargetIdRecord,
   TargetNamesRecord,
   TargetRecreatedRecord
-} from "./controlRecords.ts"
+} from "../flow/state/topicRecords.ts"
 import { SourceTopicRecord } from "../flow/control/controlRecords.ts"
 import type { MirroredTopic } from "./selectTopics.ts"
 

@@ -15,8 +15,8 @@
  */
 import { Effect } from "effect"
 import type { ResolvedFlow } from "../config/types.ts"
-import { findOpenings } from "../flow/commands/directions.ts"
-import { findReplay, listReplayHistory } from "../flow/commands/replays.ts"
+import { findOpenings } from "../flow/state/directions.ts"
+import { findReplay, listReplayHistory } from "../flow/state/replays.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import { listReachableStartOffsets } from "../kafka/admin/listOffsets.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"

@@ -4,13 +4,13 @@
  * After a truncation, a broker gives the lost offsets to new records. A skip, a gap or a log start offset that the flow has stored
  * for the lost records would then apply to the new ones.
  */
-import { SkipRecord } from "../flow/commands/controlRecords.ts"
+import { SkipRecord } from "../flow/state/commandRecords.ts"
 import type { ControlRecord, ControlRecords } from "../flow/control/recordKind.ts"
 import type { SourcePartition } from "../kafka/wire/partitionName.ts"
 import { wasRecreated } from "../kafka/wire/topicId.ts"
 import { UnreadOffsetsRecord } from "../repair/controlRecords.ts"
-import { LogStartsRecord } from "../topics/controlRecords.ts"
-import { findStoredGap, GapBaselineRecord, SourceGapRecord, toGapRecord } from "../flow/storedGaps.ts"
+import { LogStartsRecord } from "../flow/state/topicRecords.ts"
+import { findStoredGap, GapBaselineRecord, SourceGapRecord, toGapRecord } from "../flow/state/storedGaps.ts"
 import type { LogDoubt } from "./knownLogs.ts"
 
 export interface ReusedOffsets extends SourcePartition {

@@ -22,9 +22,9 @@
  * counts a partition's replays, and a "turn" a topic's reversals. What the flow knows of a log holds for one of each.
  */
 import { Effect, Fiber, Option, type Scope, Semaphore } from "effect"
-import type { FlowCommands } from "../flow/commands/flowCommands.ts"
-import { findLastGeneration } from "../flow/commands/replays.ts"
-import { getTurn } from "../flow/commands/turns.ts"
+import type { FlowCommands } from "../flow/state/flowCommands.ts"
+import { findLastGeneration } from "../flow/state/replays.ts"
+import { getTurn } from "../flow/state/turns.ts"
 import type { ControlRecord } from "../flow/control/recordKind.ts"
 import type { FlowState } from "../flow/status/flowState.ts"
 import { formatProblem } from "../flow/status/problems.ts"

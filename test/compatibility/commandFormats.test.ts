@@ -1,7 +1,7 @@
 /** The bytes that operator commands store, and a flow that continues from them. Never change the expected bytes. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { readCommands } from "../../src/flow/commands/flowCommands.ts"
+import { readCommands } from "../../src/flow/state/flowCommands.ts"
 import * as Kinds from "../kit/controlRecords.ts"
 import { removeTopic } from "../modules/service/removeTopic.ts"
 import { hasRead } from "../modules/service/worldGroups.ts"

@@ -1,6 +1,6 @@
 /** The bytes that a replay stores, and what readers make of them. Never change the expected bytes. */
 import { assert, describe, it } from "@effect/vitest"
-import { ReplayRecord, ReplayStartRecord } from "../../src/flow/commands/controlRecords.ts"
+import { ReplayRecord, ReplayStartRecord } from "../../src/flow/state/commandRecords.ts"
 import { OffsetMap, targetMapOf } from "../../src/offsets/offsetMap.ts"
 import { decodeMapRecord, encodeMapRecord, type MapRecord, type SourceEntry } from "../../src/offsets/record.ts"
 import { exactRun } from "../../src/offsets/run.ts"

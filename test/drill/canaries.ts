@@ -74,7 +74,7 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
   },
   "syncs-promoted-groups": {
     invariant: 3,
-    file: "flow/commands/topicStates.ts",
+    file: "flow/state/topicStates.ts",
     find: /promoted: \[\](?=,\s+stranded)/,
     replace: `promoted: ["groups"]`,
     script: "planned-promotion"

@@ -12,7 +12,7 @@ import type { PlannedFlow, PlannedGroup, PlanReport, PlanStep, TopicProducers } 
 import type { CommandError } from "../../flow/commands/sender.ts"
 import { whyIrreversible } from "../../config/reverseFlow.ts"
 import { type CommandOptions, makeCommand } from "../../flow/findings/commandText.ts"
-import { readCommands } from "../../flow/commands/flowCommands.ts"
+import { readCommands } from "../../flow/state/flowCommands.ts"
 import { indexStreamsTopics } from "../../failover/groupMoves.ts"
 import type { TopicSnapshot } from "../../failover/snapshot.ts"
 import { listGroupMembers } from "../../kafka/admin/groupMembers.ts"

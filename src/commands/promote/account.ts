@@ -1,6 +1,6 @@
 /** The stages that read the clusters for findings. They change nothing. */
 import { Effect } from "effect"
-import { listCurrentCuts } from "../../flow/commands/cuts.ts"
+import { listCurrentCuts } from "../../flow/state/cuts.ts"
 import { findNewTopics } from "../../failover/activity.ts"
 import { findDuplicatedCopies } from "../../failover/duplicates.ts"
 import { findIrreversibleClusters } from "../session/preview/checkFailback.ts"

@@ -2,7 +2,7 @@
 import { type Deferred, Effect } from "effect"
 import { findTopics } from "../../kafka/admin/findTopics.ts"
 import { wasRecreated } from "../../kafka/wire/topicId.ts"
-import { findReplay } from "../../flow/commands/replays.ts"
+import { findReplay } from "../../flow/state/replays.ts"
 import { isRefilled } from "../../topics/refillGate.ts"
 import { listSourcePartitions } from "../../topics/selectTopics.ts"
 import { findTargetId } from "../../topics/targetIds.ts"

@@ -3,7 +3,7 @@
  * because the clients have then changed the target. Pure.
  */
 import type { ControlRecord, ControlRecords } from "../../flow/control/recordKind.ts"
-import { PromotedRecord } from "../../flow/commands/controlRecords.ts"
+import { PromotedRecord } from "../../flow/state/commandRecords.ts"
 import { MoveFindingsRecord, PromotionFindingRecord } from "./controlRecords.ts"
 import type { FailoverSnapshot, TopicSnapshot } from "../../failover/snapshot.ts"
 import { isPromoted } from "../../failover/topicInventory.ts"

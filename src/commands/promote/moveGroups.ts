@@ -1,7 +1,7 @@
 /** The stages that move groups to the target. */
 import { Effect } from "effect"
 import { hasActiveMembers } from "../../kafka/group/groupType.ts"
-import { makeMovedRecord } from "../../flow/commands/movedGroups.ts"
+import { makeMovedRecord } from "../../flow/state/movedGroups.ts"
 import type { ControlRecord } from "../../flow/control/recordKind.ts"
 import type { ListedGroup } from "../../failover/groupInventory.ts"
 import { movesAnything, type TopicSnapshot } from "../../failover/snapshot.ts"

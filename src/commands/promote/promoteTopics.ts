@@ -1,9 +1,9 @@
 /** The stages that change the topics' state. */
 import { Effect } from "effect"
-import { readCommands } from "../../flow/commands/flowCommands.ts"
+import { readCommands } from "../../flow/state/flowCommands.ts"
 import { CommandError } from "../../flow/commands/sender.ts"
 import type { ControlRecords } from "../../flow/control/recordKind.ts"
-import { ReplayRecord } from "../../flow/commands/controlRecords.ts"
+import { ReplayRecord } from "../../flow/state/commandRecords.ts"
 import { findOutage } from "../../failover/assess.ts"
 import { listScopeTopics, type TopicSnapshot } from "../../failover/snapshot.ts"
 import { isComparable, toNames } from "../../failover/topicInventory.ts"

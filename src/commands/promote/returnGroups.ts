@@ -1,9 +1,9 @@
 /** The stages that move groups back to the flow's source, after `promote --group` has moved them to its target. */
 import { Effect } from "effect"
 import { makeCommand } from "../../flow/findings/commandText.ts"
-import { readMovedGroups } from "../../flow/commands/movedGroups.ts"
+import { readMovedGroups } from "../../flow/state/movedGroups.ts"
 import { CommandError } from "../../flow/commands/sender.ts"
-import { MovedGroupRecord } from "../../flow/commands/controlRecords.ts"
+import { MovedGroupRecord } from "../../flow/state/commandRecords.ts"
 import { findActiveGroups } from "../../failover/activity.ts"
 import { type ListedGroup, listTopicsOf } from "../../failover/groupInventory.ts"
 import { listLateCommits } from "../../failover/groupMoves.ts"

@@ -1,7 +1,7 @@
 /** Opens the opposite direction for what the old one has closed. */
 import { Effect } from "effect"
-import { type Direction, hasSelection } from "../../flow/commands/directions.ts"
-import { planStates, readCommands } from "../../flow/commands/flowCommands.ts"
+import { type Direction, hasSelection } from "../../flow/state/directions.ts"
+import { planStates, readCommands } from "../../flow/state/flowCommands.ts"
 import type { ControlRecord, ControlRecords } from "../../flow/control/recordKind.ts"
 import {
   DirectionRecord,
@@ -9,9 +9,9 @@ import {
   PromotedRecord,
   SelectionRecord,
   StrandedRecord
-} from "../../flow/commands/controlRecords.ts"
+} from "../../flow/state/commandRecords.ts"
 import { SourceTopicRecord } from "../../flow/control/controlRecords.ts"
-import { TargetIdRecord } from "../../topics/controlRecords.ts"
+import { TargetIdRecord } from "../../flow/state/topicRecords.ts"
 import { isApplicationTopic } from "../../topics/adoption.ts"
 import { listStoredTopics, planForgetting } from "../../topics/storedTopics.ts"
 import { setPaused } from "../operate/pause.ts"
@@ -23,7 +23,7 @@ import {
   isSelectionUnopened,
   listAwaitingReplay,
   listUnopened
-} from "../../flow/commands/turns.ts"
+} from "../../flow/state/turns.ts"
 import { listOpening } from "./plan.ts"
 import { prepareDirection } from "../session/send/prepareDirection.ts"
 

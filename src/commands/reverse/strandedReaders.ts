@@ -1,6 +1,6 @@
 /** Finds the groups that stranded records affect. Changes nothing. */
 import { Effect } from "effect"
-import type { Direction } from "../../flow/commands/directions.ts"
+import type { Direction } from "../../flow/state/directions.ts"
 import { between, size, subtract } from "../../util/offsetRanges.ts"
 import { partitionNameOf } from "../../kafka/wire/partitionName.ts"
 import type { StrandedPartition } from "./report.ts"

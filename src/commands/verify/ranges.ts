@@ -1,7 +1,7 @@
 /** The offset ranges that `verify` compares, and the context of one flow's comparison. */
 import type { Effect } from "effect"
 import type { PartitionRange, RangeReadOptions } from "../../kafka/group/fetch/rangeReader.ts"
-import { keptBelow, type Replay } from "../../flow/commands/replays.ts"
+import { keptBelow, type Replay } from "../../flow/state/replays.ts"
 import type { Run } from "../../offsets/run.ts"
 import type { Runs } from "../../offsets/runs.ts"
 import type { OriginReader } from "../../topics/provenanceHeader.ts"

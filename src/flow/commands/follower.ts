@@ -12,10 +12,10 @@ import { Signal } from "../../util/signal.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
 import type { PolledControlLog } from "../control/controlLog.ts"
-import { ConfirmationRecord, PendingCommandRecord } from "./controlRecords.ts"
+import { ConfirmationRecord, PendingCommandRecord } from "../state/commandRecords.ts"
 import type { ControlRecords } from "../control/recordKind.ts"
 import type { Log } from "../../util/log.ts"
-import { type FlowCommands, readCommands, stopsMore } from "./flowCommands.ts"
+import { type FlowCommands, readCommands, stopsMore } from "../state/flowCommands.ts"
 
 const POLL_MS = 2_000
 /** A write to the control topic brings the next poll forward, but not more often than this. */

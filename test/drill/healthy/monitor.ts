@@ -1,7 +1,7 @@
 /** Judges what the processes show to an operator and to Prometheus. No finding and no message excuses anything. */
 import { Effect } from "effect"
 import { renderStatus } from "../../../src/cli/statusCommand.ts"
-import { ReplayRecord } from "../../../src/flow/commands/controlRecords.ts"
+import { ReplayRecord } from "../../../src/flow/state/commandRecords.ts"
 import { describeOverall } from "../../../src/metrics/page/overall.js"
 import type { StatusInput } from "../../../src/metrics/status.ts"
 import type { Log } from "../../kit/embedded/model/partitionLog.ts"

@@ -6,9 +6,9 @@ import { type Acl, aclKey, describeAcl, isAllow, isOnTopics, READ } from "../../
 import { type AclFacts, planAcls } from "../../../src/acls/aclPlan.ts"
 import { AclIndex, coversPattern } from "../../../src/acls/authorizer.ts"
 import { NO_ACTIVITY, type TargetClient } from "../../../src/acls/targetActivity.ts"
-import { PromotedRecord } from "../../../src/flow/commands/controlRecords.ts"
+import { PromotedRecord } from "../../../src/flow/state/commandRecords.ts"
 import { SourceTopicRecord } from "../../../src/flow/control/controlRecords.ts"
-import { TargetIdRecord } from "../../../src/topics/controlRecords.ts"
+import { TargetIdRecord } from "../../../src/flow/state/topicRecords.ts"
 import { parseAcl } from "../../kit/embedded/acls.ts"
 import { loadFlow, PlannedTarget, withIds } from "./plannedTarget.ts"
 

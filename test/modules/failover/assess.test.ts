@@ -1,9 +1,9 @@
 /** The findings of a whole snapshot. Each row changes a healthy one. */
 import { assert, it } from "vitest"
-import { MovedGroupRecord } from "../../../src/flow/commands/controlRecords.ts"
+import { MovedGroupRecord } from "../../../src/flow/state/commandRecords.ts"
 import { SyncedOffsetsRecord } from "../../../src/offsets/controlRecords.ts"
 import { toKnown, toUnknown } from "../../../src/flow/findings/observed.ts"
-import { toGapRecord } from "../../../src/flow/storedGaps.ts"
+import { toGapRecord } from "../../../src/flow/state/storedGaps.ts"
 import { findActiveClients, findNewTopics } from "../../../src/failover/activity.ts"
 import { listFindings } from "../../../src/failover/assess.ts"
 import { listLeftBehind } from "../../../src/failover/groupFindings.ts"

@@ -1,6 +1,6 @@
 /** Copies from before a replay, late copies and merged runs must not let a group pass a record that it has not read. */
 import { assert, describe, it } from "vitest"
-import { ReplayRecord, ReplayStartRecord } from "../../../src/flow/commands/controlRecords.ts"
+import { ReplayRecord, ReplayStartRecord } from "../../../src/flow/state/commandRecords.ts"
 import { findEndOfCopies, indexCopies } from "../../../src/offsets/copyIndex.ts"
 import { applyReplays } from "../../../src/offsets/generations.ts"
 import { markAsLate } from "../../../src/offsets/lateCopies.ts"

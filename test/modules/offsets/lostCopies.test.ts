@@ -1,6 +1,6 @@
 import { assert, describe, it } from "@effect/vitest"
-import { ReplayRecord, ReplayStartRecord } from "../../../src/flow/commands/controlRecords.ts"
-import { SourceGapRecord } from "../../../src/flow/storedGaps.ts"
+import { ReplayRecord, ReplayStartRecord } from "../../../src/flow/state/commandRecords.ts"
+import { SourceGapRecord } from "../../../src/flow/state/storedGaps.ts"
 import { applyReplays } from "../../../src/offsets/generations.ts"
 import { findNextLostCopy, hasPassedLostCopies, listUnreadLostCopies } from "../../../src/offsets/lostCopies.ts"
 import { exactRun } from "../../../src/offsets/run.ts"

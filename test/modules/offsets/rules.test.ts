@@ -14,8 +14,8 @@ import {
   listUnmirroredOffsets,
   omitRead
 } from "../../../src/offsets/unreadRecords.ts"
-import { ReplayRecord, ReplayStartRecord } from "../../../src/flow/commands/controlRecords.ts"
-import { StartPositionRecord, TargetIdRecord, TargetRecreatedRecord } from "../../../src/topics/controlRecords.ts"
+import { ReplayRecord, ReplayStartRecord } from "../../../src/flow/state/commandRecords.ts"
+import { StartPositionRecord, TargetIdRecord, TargetRecreatedRecord } from "../../../src/flow/state/topicRecords.ts"
 import { between, format } from "../../../src/util/offsetRanges.ts"
 import { atTarget, makeMap, makeSnapshot, requestAt, TARGET_NAME, TOPIC } from "./snapshots.ts"
 

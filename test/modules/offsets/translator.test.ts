@@ -1,7 +1,7 @@
 /** A translated offset is safe only if the map, the target's end offsets and its records were read in the right way. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { CutRecord } from "../../../src/flow/commands/controlRecords.ts"
+import { CutRecord } from "../../../src/flow/state/commandRecords.ts"
 import { NO_HISTORY } from "../../../src/offsets/restoreRuns.ts"
 import { exactRun } from "../../../src/offsets/run.ts"
 import { Translator } from "../../../src/offsets/translator.ts"

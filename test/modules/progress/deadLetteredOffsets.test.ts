@@ -1,5 +1,5 @@
 import { assert, it } from "vitest"
-import { ReplayRecord } from "../../../src/flow/commands/controlRecords.ts"
+import { ReplayRecord } from "../../../src/flow/state/commandRecords.ts"
 import { classifyDeadLettered } from "../../../src/progress/deadLetteredOffsets.ts"
 import { between, format } from "../../../src/util/offsetRanges.ts"
 

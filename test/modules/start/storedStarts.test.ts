@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import { SkipToStartRecord } from "../../../src/topics/controlRecords.ts"
+import { SkipToStartRecord } from "../../../src/flow/state/topicRecords.ts"
 import { planEndOfSkips, planSkipWhileUnstored } from "../../../src/start/group/stored.ts"
 
 const KEY = ["mirror", "id"] as const

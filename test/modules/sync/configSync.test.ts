@@ -1,11 +1,11 @@
 /** Topic config sync and topic delete sync, on in-memory clusters. */
 import { assert, describe, it } from "@effect/vitest"
-import { CreatedTopicRecord } from "../../../src/topics/controlRecords.ts"
+import { CreatedTopicRecord } from "../../../src/flow/state/topicRecords.ts"
 import { SourceTopicRecord } from "../../../src/flow/control/controlRecords.ts"
 import { Effect } from "effect"
 import { type Embedded, makeEmbedded } from "../../kit/embedded/embedded.ts"
 import { controlTopicName, makeControlLog } from "../../../src/flow/control/controlLog.ts"
-import { readCommands } from "../../../src/flow/commands/flowCommands.ts"
+import { readCommands } from "../../../src/flow/state/flowCommands.ts"
 import { makeDeleteSync } from "../../../src/sync/deletions.ts"
 import { makeConfigRules } from "../../../src/topics/configs.ts"
 import { syncTopicConfigs } from "../../../src/sync/configSync.ts"

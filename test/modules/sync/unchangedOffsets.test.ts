@@ -1,7 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { alterGroupOffsets } from "../../../src/kafka/admin/groups.ts"
-import { readCommands } from "../../../src/flow/commands/flowCommands.ts"
+import { readCommands } from "../../../src/flow/state/flowCommands.ts"
 import { type GroupOffset, toBlankOffset } from "../../../src/sync/groupOffset.ts"
 import { UnchangedOffsets } from "../../../src/sync/unchangedOffsets.ts"
 import { makeEmbedded } from "../../kit/embedded/embedded.ts"

@@ -1,9 +1,9 @@
 import { Result } from "effect"
 import { assert, it } from "vitest"
 import type { ResolvedFlow } from "../../../src/config/types.ts"
-import { PassedOverRecord } from "../../../src/flow/commands/controlRecords.ts"
+import { PassedOverRecord } from "../../../src/flow/state/commandRecords.ts"
 import { decideClaim, type RouteFacts } from "../../../src/topics/claimTargets.ts"
-import { OwnershipRecord } from "../../../src/topics/controlRecords.ts"
+import { OwnershipRecord } from "../../../src/flow/state/topicRecords.ts"
 import { OWNED } from "../../../src/topics/ownership.ts"
 
 const FLOW = { name: "flow", target: "west", onAlreadyMirrored: "continue" } as ResolvedFlow

@@ -1,6 +1,6 @@
 import { assert, describe, it } from "@effect/vitest"
 import { ZERO_UUID } from "../../../src/kafka/wire/protocol/schema.ts"
-import { CreatedTopicRecord } from "../../../src/topics/controlRecords.ts"
+import { CreatedTopicRecord } from "../../../src/flow/state/topicRecords.ts"
 import { LAST_REFRESH, makePermission } from "../../../src/topics/permission.ts"
 
 const ORDERS = { source: "orders", target: "orders" }

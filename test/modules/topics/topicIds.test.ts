@@ -1,6 +1,6 @@
 /** Resolves target topics by topic id under each on.topic.recreated policy, without a broker. */
 import { assert, describe, it } from "@effect/vitest"
-import { RemoteTopicRecord } from "../../../src/topics/controlRecords.ts"
+import { RemoteTopicRecord } from "../../../src/flow/state/topicRecords.ts"
 import { SourceTopicRecord } from "../../../src/flow/control/controlRecords.ts"
 import {
   readIdentities,

@@ -16,7 +16,7 @@ import type { DeadLetteredOffsets } from "../../../progress/deadLetteredOffsets.
 import { needsProvenance, withProvenance } from "../../../topics/provenance.ts"
 import { nameBeforeRouting } from "../../../mirror/transforms/routed.ts"
 import { readTopicMapping } from "../../../topics/readMapping.ts"
-import { readCommands } from "../../../flow/commands/flowCommands.ts"
+import { readCommands } from "../../../flow/state/flowCommands.ts"
 import { SHARE_MERGE_RECORDS } from "../../../mirror/shareLimits.ts"
 import { ShareReaders } from "../../../sync/shareReaders.ts"
 import type { CommandFailure } from "../errors.ts"

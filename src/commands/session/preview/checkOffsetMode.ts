@@ -8,7 +8,7 @@ import {
 } from "../../../kafka/admin/listOffsets.ts"
 import { startOf } from "../../../config/flowStart.ts"
 import { offsetModeOf } from "../../../config/offsetMode.ts"
-import { readCommands } from "../../../flow/commands/flowCommands.ts"
+import { readCommands } from "../../../flow/state/flowCommands.ts"
 import { readMirroredOffsets } from "../../../guards/mirroredOffsets.ts"
 import type { ConnectedFlow } from "../../../topics/connectedFlow.ts"
 import type { MirroredTopic } from "../../../topics/selectTopics.ts"

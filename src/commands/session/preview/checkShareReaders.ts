@@ -1,7 +1,7 @@
 /** Names the applications' share groups that would slow the flow's backlog. */
 import { Effect } from "effect"
 import { startOf } from "../../../config/flowStart.ts"
-import { readCommands } from "../../../flow/commands/flowCommands.ts"
+import { readCommands } from "../../../flow/state/flowCommands.ts"
 import { readGroupProgress } from "../../../kafka/admin/groupProgress.ts"
 import { listReachableLastStableOffsets, listReachableStartOffsets } from "../../../kafka/admin/listOffsets.ts"
 import { partitionNameOf } from "../../../kafka/wire/partitionName.ts"

@@ -4,8 +4,8 @@
  */
 import { Effect } from "effect"
 import type { ResolvedFlow } from "../../../config/types.ts"
-import { findPassedOver } from "../../../flow/commands/cuts.ts"
-import { findOpenings, findUnsharedEnds, type UnsharedEnds } from "../../../flow/commands/directions.ts"
+import { findPassedOver } from "../../../flow/state/cuts.ts"
+import { findOpenings, findUnsharedEnds, type UnsharedEnds } from "../../../flow/state/directions.ts"
 import type { FlowClusters } from "../../../flow/connect.ts"
 import type { ControlRecords } from "../../../flow/control/recordKind.ts"
 import { listReachableStartOffsets, listStartOffsets } from "../../../kafka/admin/listOffsets.ts"
@@ -17,7 +17,7 @@ import {
   type TopicPartition
 } from "../../../kafka/wire/partitionName.ts"
 import { readRetentions, UNLIMITED } from "../../../differences/retention.ts"
-import { OnlyCopyRecord } from "../../../topics/controlRecords.ts"
+import { OnlyCopyRecord } from "../../../flow/state/topicRecords.ts"
 import { replacedBelow } from "../../../topics/targetIds.ts"
 import { firstOffsetToMirror } from "../../../topics/topicIds.ts"
 import { between, firstUncovered } from "../../../util/offsetRanges.ts"

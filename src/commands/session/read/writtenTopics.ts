@@ -2,7 +2,7 @@
 import { Effect } from "effect"
 import type { ResolvedFlow } from "../../../config/types.ts"
 import { findActiveProducers, QUIET_PERIOD, readSourceEnds, type SourceEnds } from "../../../failover/sourceEnds.ts"
-import { readCommands, selectPermitted } from "../../../flow/commands/flowCommands.ts"
+import { readCommands, selectPermitted } from "../../../flow/state/flowCommands.ts"
 import type { ControlRecords } from "../../../flow/control/recordKind.ts"
 import { findTopics } from "../../../kafka/admin/findTopics.ts"
 import { toTopicLogs } from "../../../kafka/admin/listOffsets.ts"

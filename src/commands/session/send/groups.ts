@@ -3,7 +3,7 @@ import { Effect } from "effect"
 import { aboutGroup, type Finding, makeFinding } from "../../../flow/findings/finding.ts"
 import { requireKnown } from "../../../flow/findings/observed.ts"
 import { toClusterAddress } from "../../../flow/findings/adminCommand.ts"
-import { readMovedGroups } from "../../../flow/commands/movedGroups.ts"
+import { readMovedGroups } from "../../../flow/state/movedGroups.ts"
 import {
   listApplicationGroups,
   type ListedGroup,

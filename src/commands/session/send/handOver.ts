@@ -8,11 +8,11 @@
  * 5. Let Debezium recover its schema histories.
  */
 import { Effect } from "effect"
-import { type Cut, listCuts, makeCutRecord } from "../../../flow/commands/cuts.ts"
-import { planStates } from "../../../flow/commands/flowCommands.ts"
+import { type Cut, listCuts, makeCutRecord } from "../../../flow/state/cuts.ts"
+import { planStates } from "../../../flow/state/flowCommands.ts"
 import { CommandError, type CommandSender, nameProcesses } from "../../../flow/commands/sender.ts"
 import type { ControlRecords } from "../../../flow/control/recordKind.ts"
-import { PromotedRecord } from "../../../flow/commands/controlRecords.ts"
+import { PromotedRecord } from "../../../flow/state/commandRecords.ts"
 import { aboutFlow, type Finding, makeFinding } from "../../../flow/findings/finding.ts"
 import { storeOwnTopics } from "../../../topics/ownTopics.ts"
 import { makeFileFilter } from "../../../topics/naming.ts"

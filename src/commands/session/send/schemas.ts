@@ -1,6 +1,6 @@
 /** Copies the last schemas of the promoted topics, and hands their subjects over to the target's producers. */
 import { Effect } from "effect"
-import { permits } from "../../../flow/commands/topicStates.ts"
+import { permits } from "../../../flow/state/topicStates.ts"
 import { isComparable, toNames } from "../../../failover/topicInventory.ts"
 import { requireKnown } from "../../../flow/findings/observed.ts"
 import { CommandError } from "../../../flow/commands/sender.ts"

@@ -2,7 +2,7 @@
 import { assert, describe } from "@effect/vitest"
 import { Effect } from "effect"
 import { isOperateOk, renderOperate } from "../operate.ts"
-import { ConfigBaselineRecord } from "../../../../src/topics/controlRecords.ts"
+import { ConfigBaselineRecord } from "../../../../src/flow/state/topicRecords.ts"
 import { listFindings } from "../../../../src/failover/assess.ts"
 import { WHOLE_FLOW } from "../../../../src/failover/scope.ts"
 import { readSnapshot } from "../../../../src/failover/snapshot.ts"

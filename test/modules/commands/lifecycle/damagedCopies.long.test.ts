@@ -2,7 +2,7 @@
 import { inVirtualTime } from "../../../kit/virtualTime.ts"
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
-import { planStates } from "../../../../src/flow/commands/flowCommands.ts"
+import { planStates } from "../../../../src/flow/state/flowCommands.ts"
 import { openSender } from "../../../../src/flow/commands/sender.ts"
 import { connectTarget } from "../../../../src/flow/connect.ts"
 import type { Finding } from "../../../../src/flow/findings/finding.ts"

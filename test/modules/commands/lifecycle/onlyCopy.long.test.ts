@@ -7,7 +7,7 @@ import { alterGroupOffsets } from "../../../../src/kafka/admin/groups.ts"
 import { COORDINATOR_LOAD_IN_PROGRESS } from "../../../../src/kafka/wire/protocol/errorCodes.ts"
 import { makeControlLog } from "../../../../src/flow/control/controlLog.ts"
 import { DivergedRecord } from "../../../../src/offsets/equalRecords.ts"
-import { OnlyCopyRecord } from "../../../../src/topics/controlRecords.ts"
+import { OnlyCopyRecord } from "../../../../src/flow/state/topicRecords.ts"
 import type { Plain } from "../../../kit/configFile.ts"
 import { listCodes, makeRecoveryWorld, type World } from "./recoveryWorld.ts"
 

@@ -3,7 +3,7 @@ import "../../../kit/virtualTime.ts"
 import { assert, it } from "@effect/vitest"
 import { Effect, Exit, Scope } from "effect"
 import { provideTransforms } from "../../../../src/index.ts"
-import { listStoredGaps } from "../../../../src/flow/storedGaps.ts"
+import { listStoredGaps } from "../../../../src/flow/state/storedGaps.ts"
 import { listCodes, watchVerdict, type World } from "./recoveryWorld.ts"
 import { backUp, inWorld, listReports, openControlLog, readCopy, saveKnownLogs } from "./truncationWorld.ts"
 

@@ -1,7 +1,7 @@
 /** The state of each topic after a series of commands, and the order of commands that race. */
 import { assert, describe, it } from "@effect/vitest"
-import { planStates, readCommands, stopsMore } from "../../../../src/flow/commands/flowCommands.ts"
-import type { StateCommand } from "../../../../src/flow/commands/topicStates.ts"
+import { planStates, readCommands, stopsMore } from "../../../../src/flow/state/flowCommands.ts"
+import type { StateCommand } from "../../../../src/flow/state/topicStates.ts"
 import {
   ControlCache,
   findVersion,
@@ -9,7 +9,7 @@ import {
   proposeVersion
 } from "../../../../src/flow/control/orderedRecords.ts"
 import type { ControlRecord } from "../../../../src/flow/control/recordKind.ts"
-import { PauseRecord } from "../../../../src/flow/commands/controlRecords.ts"
+import { PauseRecord } from "../../../../src/flow/state/commandRecords.ts"
 
 type Step = readonly [command: StateCommand, topics?: ReadonlyArray<string>]
 

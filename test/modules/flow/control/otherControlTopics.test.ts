@@ -9,7 +9,7 @@ import {
 } from "../../../../src/flow/control/otherControlTopics.ts"
 import { toKnown } from "../../../../src/flow/findings/observed.ts"
 import { TOPIC_AUTHORIZATION_FAILED } from "../../../../src/kafka/wire/protocol/errorCodes.ts"
-import { TargetIdRecord } from "../../../../src/topics/controlRecords.ts"
+import { TargetIdRecord } from "../../../../src/flow/state/topicRecords.ts"
 import { findReader, findWriter, readOtherFlows } from "../../../../src/topics/otherFlows.ts"
 import { denyTopics } from "../../../kit/embedded/denyTopics.ts"
 import { makeEmbedded } from "../../../kit/embedded/embedded.ts"

@@ -4,9 +4,9 @@
  * Each comment begins with the parts of the record's key, in brackets.
  */
 import { Schema } from "effect"
-import { json, Text, OnePart, TwoParts, Flag, Offsets, KnownOffsets } from "../flow/control/fields.ts"
-import { defineKind, untilDeleted, withFlow, withTopic } from "../flow/control/recordKind.ts"
-import { TARGET_USES } from "../flow/commands/topicStates.ts"
+import { json, Text, OnePart, TwoParts, Flag, Offsets, KnownOffsets } from "../control/fields.ts"
+import { defineKind, untilDeleted, withFlow, withTopic } from "../control/recordKind.ts"
+import { TARGET_USES } from "./topicStates.ts"
 
 /** [source topic]: it is a replica of a topic on the target, and stays one after that topic is deleted. */
 export const RemoteTopicRecord = defineKind("remote", OnePart, Flag, withFlow("topic"))

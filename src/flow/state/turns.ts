@@ -2,7 +2,7 @@
 import type { Direction } from "./directions.ts"
 import { readCommands } from "./flowCommands.ts"
 import type { ControlRecords } from "../control/recordKind.ts"
-import { DirectionRecord, SelectionRecord } from "./controlRecords.ts"
+import { DirectionRecord, SelectionRecord } from "./commandRecords.ts"
 
 export interface BothDirections {
   /** Of the direction that closes. */

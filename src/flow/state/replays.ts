@@ -7,7 +7,7 @@ import { between, intersect, type RangeSet, size, subtract, union } from "../../
 import { pluralize } from "../../util/plural.ts"
 import { isTopicId } from "../../kafka/wire/topicId.ts"
 import type { ControlRecords } from "../control/recordKind.ts"
-import { ReplayClaimRecord, ReplayRecord, ReplayStartRecord } from "./controlRecords.ts"
+import { ReplayClaimRecord, ReplayRecord, ReplayStartRecord } from "./commandRecords.ts"
 import { readCommands } from "./flowCommands.ts"
 
 type ValueOf<Kind extends { readonly get: (...args: never) => unknown }> = NonNullable<ReturnType<Kind["get"]>>

@@ -4,7 +4,7 @@
  */
 import { wasRecreated } from "../../kafka/wire/topicId.ts"
 import type { ControlRecord, ControlRecords } from "../control/recordKind.ts"
-import { CutRecord, PassedCutRecord, PassedOverRecord, PromotedRecord } from "./controlRecords.ts"
+import { CutRecord, PassedCutRecord, PassedOverRecord, PromotedRecord } from "./commandRecords.ts"
 
 /** The cut of one source topic in one of its target topics. */
 export interface Cut {

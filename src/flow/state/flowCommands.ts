@@ -12,7 +12,7 @@ import {
   SelectionRecord,
   SkipRecord,
   StrandedRecord
-} from "./controlRecords.ts"
+} from "./commandRecords.ts"
 import { type LifecycleState, nextState, permits, type StateCommand, type TopicAction } from "./topicStates.ts"
 import { listClosedTopics } from "./directions.ts"
 import { readMovedGroups } from "./movedGroups.ts"

@@ -1,6 +1,6 @@
 /** The groups that `promote --group` has moved ahead of their topics. A move ends when the topic is reversed. Pure. */
 import type { ControlRecord, ControlRecords } from "../control/recordKind.ts"
-import { DirectionRecord, MovedGroupRecord } from "./controlRecords.ts"
+import { DirectionRecord, MovedGroupRecord } from "./commandRecords.ts"
 
 /** By partition: the group's last offset on the source, or null if it had none. */
 export type LastOffsets = ReadonlyArray<number | null>

@@ -7,7 +7,7 @@ import type { ResolvedFlow } from "../../config/types.ts"
 import { endOf, type RangeSet } from "../../util/offsetRanges.ts"
 import { wasRecreated } from "../../kafka/wire/topicId.ts"
 import type { ControlRecords } from "../control/recordKind.ts"
-import { DirectionRecord, SelectionRecord } from "./controlRecords.ts"
+import { DirectionRecord, SelectionRecord } from "./commandRecords.ts"
 import { SourceTopicRecord } from "../control/controlRecords.ts"
 
 export type Direction = NonNullable<ReturnType<typeof DirectionRecord.get>>

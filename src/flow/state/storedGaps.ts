@@ -1,12 +1,12 @@
 /** The control records of source gaps. A partition keeps its latest gap of each kind, so their size is bounded. Pure. */
 import { Schema } from "effect"
-import type { SourcePartition } from "../kafka/wire/partitionName.ts"
-import { type ControlRecord, type ControlRecords, defineKind, withFlow, withTopic } from "./control/recordKind.ts"
-import { PromotedRecord, StrandedRecord } from "./commands/controlRecords.ts"
-import { between, type RangeSet, union } from "../util/offsetRanges.ts"
-import { findOpenings } from "./commands/directions.ts"
-import { findReplay, mirroredBefore } from "./commands/replays.ts"
-import { getTurn } from "./commands/turns.ts"
+import type { SourcePartition } from "../../kafka/wire/partitionName.ts"
+import { type ControlRecord, type ControlRecords, defineKind, withFlow, withTopic } from "../control/recordKind.ts"
+import { PromotedRecord, StrandedRecord } from "./commandRecords.ts"
+import { between, type RangeSet, union } from "../../util/offsetRanges.ts"
+import { findOpenings } from "./directions.ts"
+import { findReplay, mirroredBefore } from "./replays.ts"
+import { getTurn } from "./turns.ts"
 
 const { fromJsonString: json, String: Text } = Schema
 
