@@ -1,7 +1,6 @@
 /** Plans every change to the target's ACLs: the copies and the write blocks. Pure. */
 import { type FlowCommands, readCommands } from "../flow/state/flowCommands.ts"
 import type { ControlRecord, ControlRecords } from "../flow/control/recordKind.ts"
-import { CopiedAclRecord, RevokedAclRecord, WritableTopicRecord } from "./controlRecords.ts"
 import { TargetNamesRecord } from "../flow/state/topicRecords.ts"
 import { listEverStoredTopics } from "../topics/storedTopics.ts"
 import { type Acl, aclKey, aclOfKey, isAllow, isDeny, isOnTopics, omitAcls, toLiteral, TOPIC_RESOURCE } from "./acl.ts"
@@ -18,6 +17,7 @@ import { AclIndex } from "./authorizer.ts"
 import { findOriginals } from "./revokedCopies.ts"
 import { indexOwnership } from "../topics/ownership.ts"
 import { makePermission } from "../topics/permission.ts"
+import { planAclCopy, planRevocation, readStoredAcls } from "../flow/state/acls.ts"
 
 export interface AclFacts extends Pick<AclContext, "config" | "flow" | "naming" | "topics"> {
   readonly records: ControlRecords
@@ -114,9 +114,8 @@ const toCopyInputs = (facts: AclFacts, blocks: ReadonlyArray<Acl>): CopyInputs =
   const { config, flow, naming, records, source, target, activity } = facts
   const { ownTopics, ...topics } = classifyTopics(facts)
   const mapping = getPrincipalMapping(flow)
-  const listKeys = (kind: typeof CopiedAclRecord | typeof RevokedAclRecord) =>
-    new Set(kind.list(records).map(([[key]]) => key))
-  const copied = listKeys(CopiedAclRecord)
+  const stored = readStoredAcls(records)
+  const copied = stored.listEverCopied()
   return {
     ...topics,
     naming,
@@ -136,7 +135,7 @@ const toCopyInputs = (facts: AclFacts, blocks: ReadonlyArray<Acl>): CopyInputs =
       sourceNames: target.sourceNames,
       sourceMirror: (listMirrorPrincipals(config, flow, "source") ?? []).map((name) => mapping.get(name) ?? name),
       inherited: new Set(mapPrincipals(mapping, source?.inherited ?? []).map(aclKey)),
-      withdrawn: listKeys(RevokedAclRecord),
+      withdrawn: stored.listRevoked(),
       ...findEvidence(activity, ownTopics, topics.handedOver)
     }
   }
@@ -149,9 +148,8 @@ const planTargetBlocks = (
   recorded: ReadonlyArray<Acl>
 ) => {
   const isStandby = makeStandbyFilter(readCommands(records))
-  const standby = topics.filter((route) =>
-    isStandby(route.source) && WritableTopicRecord.get(records, [route.target]) !== true
-  )
+  const { isLeftWritable } = readStoredAcls(records)
+  const standby = topics.filter((route) => isStandby(route.source) && !isLeftWritable(route.target))
   const names = new Set(standby.map((route) => route.target))
   const wanted = flow.control.isStandbyReadOnly ? standby : []
   const { blocks, unblockable } = planBlocks({
@@ -223,10 +221,10 @@ export const planAcls = (facts: AclFacts): AclPlan => {
   ]
   const obsolete = [
     ...[...copies.forgotten, ...omitAcls(copies.revoked, revoked).map(aclKey)].map((key) =>
-      CopiedAclRecord.tombstone([key])
+      planAclCopy(key, "forgotten")
     ),
     ...omitAcls(stale, lifted).map((block) => forgetBlock("target", block)),
-    ...(facts.source === null ? [] : listResolved(inputs)).map((key) => RevokedAclRecord.tombstone([key]))
+    ...(facts.source === null ? [] : listResolved(inputs)).map((key) => planRevocation(key, "resolved"))
   ]
   const unprotected = findUnprotectedCopies(facts, planned, facts.topics)
   return {

@@ -8,7 +8,6 @@ import type { CommandError } from "../flow/commands/sender.ts"
 import type { FlowClusters } from "../flow/connect.ts"
 import { type ControlLog } from "../flow/control/controlLog.ts"
 import type { ControlRecord, ControlRecords } from "../flow/control/recordKind.ts"
-import { CopiedAclRecord } from "./controlRecords.ts"
 import type { Naming } from "../topics/naming.ts"
 import { type Acl, aclOfKey, omitAcls, type ResourcePattern } from "./acl.ts"
 import { AclError, fetchAcls } from "./aclRequests.ts"
@@ -16,6 +15,7 @@ import { mayBeOpenByDefault, readClientResources } from "./resources.ts"
 import type { AclRoute } from "./topicCopies.ts"
 import { listBlocks, resemblesBlock } from "./writeBlocks.ts"
 import { readOtherFlows } from "../topics/otherFlows.ts"
+import { readStoredAcls } from "../flow/state/acls.ts"
 
 /** The control log of a running flow, or of a command. */
 export interface AclLog extends Pick<ControlLog, "problem"> {
@@ -54,7 +54,7 @@ export const copiesAll = ({ control }: ResolvedFlow): boolean => control.syncAcl
 
 /** The copies that the target should have. */
 export const listCopiedAcls = (records: ControlRecords): ReadonlyArray<Acl> =>
-  CopiedAclRecord.list(records).flatMap(([[key], state]) => state === "deleted" ? [] : aclOfKey(key) ?? [])
+  readStoredAcls(records).listCopies().flatMap((key) => aclOfKey(key) ?? [])
 
 /** What the flows that write to the source have created there. */
 const readInboundAcls = Effect.fnUntraced(function*(source: Cluster, flow: ResolvedFlow, mayHaveBlocks: boolean) {

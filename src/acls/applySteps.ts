@@ -8,7 +8,6 @@ import type { BrokerError } from "../kafka/wire/errors.ts"
 import { UNKNOWN_SERVER_ERROR } from "../kafka/wire/protocol/errorCodes.ts"
 import { isRetriable } from "../kafka/wire/retry.ts"
 import { withGracePeriod } from "../util/timeout.ts"
-import { CopiedAclRecord } from "./controlRecords.ts"
 import { type Acl, aclKey, isAllow, isDeny, moveAcl, omitAcls } from "./acl.ts"
 import type { AclStep } from "./aclPlan.ts"
 import { AclError, awaitAcls, type ChangedAcls, changeAcls } from "./aclRequests.ts"
@@ -18,6 +17,7 @@ import { isLimitedBy } from "./denies.ts"
 import type { FlowSide } from "./principals.ts"
 import { forgetBlock, recordBlock } from "./writeBlocks.ts"
 import { trackRequest } from "../flow/control/unansweredRequests.ts"
+import { planAclCopy } from "../flow/state/acls.ts"
 
 /** One cluster of a flow, and the flow's control log. */
 export interface AclSite {
@@ -45,13 +45,13 @@ const applyStep = Effect.fnUntraced(function*(site: AclSite, { acls, action, rol
     )
   const forget = (gone: ReadonlyArray<Acl>) =>
     controlLog.write(
-      gone.map((acl) => role === "block" ? forgetBlock(side, acl) : CopiedAclRecord.tombstone([aclKey(acl)]))
+      gone.map((acl) => role === "block" ? forgetBlock(side, acl) : planAclCopy(aclKey(acl), "forgotten"))
     )
   if (action === "delete") {
     const errors = yield* send("DeleteAcls")
     const deleted = acls.filter((acl) => !errors.has(acl))
     if (keepsRecords) {
-      if (role === "copy") yield* controlLog.write(deleted.map((acl) => CopiedAclRecord.make([aclKey(acl)], "deleted")))
+      if (role === "copy") yield* controlLog.write(deleted.map((acl) => planAclCopy(aclKey(acl), "deleted")))
       return errors
     }
     // A block that a broker still lists would pass for the user's DENY once its record is gone.
@@ -60,7 +60,7 @@ const applyStep = Effect.fnUntraced(function*(site: AclSite, { acls, action, rol
     return errors
   }
   yield* controlLog.write(
-    acls.map((acl) => role === "block" ? recordBlock(side, acl) : CopiedAclRecord.make([aclKey(acl)], true))
+    acls.map((acl) => role === "block" ? recordBlock(side, acl) : planAclCopy(aclKey(acl), "created"))
   )
   const problem = controlLog.problem()
   if (role === "block" && problem !== null) {

@@ -3,7 +3,6 @@ import { Effect } from "effect"
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
 import { orIfDenied } from "../kafka/wire/denied.ts"
 import { readCommands } from "../flow/state/flowCommands.ts"
-import { CopiedAclRecord } from "./controlRecords.ts"
 import type { ConnectedFlow } from "../topics/connectedFlow.ts"
 import { aclKey, omitAcls } from "./acl.ts"
 import { type AclStep, makeStandbyFilter } from "./aclPlan.ts"
@@ -14,6 +13,7 @@ import { blocksWrites, forgetBlock, listBlocks, planBlocks } from "./writeBlocks
 import { awaitUnanswered, listUnanswered } from "../flow/control/unansweredRequests.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import type { CommandError } from "../flow/commands/sender.ts"
+import { readStoredAcls } from "../flow/state/acls.ts"
 
 const applyOrFail = Effect.fnUntraced(function*(site: AclSite, step: AclStep) {
   const { problems: [what] } = yield* applySteps(site, [step])
@@ -58,7 +58,7 @@ export const removeBlocks = Effect.fnUntraced(
     const { controlLog, side } = site
     const records = yield* controlLog.read
     const blocks = listBlocks(records, side).filter(({ resourceName }) => isSelected(resourceName))
-    const copies = blocks.filter((block) => side === "target" && CopiedAclRecord.get(records, [aclKey(block)]) === true)
+    const copies = blocks.filter((block) => side === "target" && readStoredAcls(records).isCopy(aclKey(block)))
     yield* controlLog.write(copies.map((block) => forgetBlock(side, block)))
     const step: AclStep = { action: "delete", role: "block", acls: omitAcls(blocks, copies) }
     if (listUnanswered(records, side, ["CreateAcls"]).length > 0) yield* keepDeleting(site, step, onWait)

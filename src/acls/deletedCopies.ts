@@ -2,22 +2,14 @@
  * Remembers that the sync had to create its ACLs again. A tool that manages the target's ACLs may delete them every few
  * minutes, and between two of its runs nothing is missing. Pure.
  */
-import { Schema } from "effect"
-import { type ControlRecord, type ControlRecords, defineKind, withFlow } from "../flow/control/recordKind.ts"
+import type { ControlRecord, ControlRecords } from "../flow/control/recordKind.ts"
 import { type Acl, aclKey, describeAcl } from "./acl.ts"
 import type { AclStep } from "./aclPlan.ts"
 import { listCopiedAcls } from "./aclState.ts"
 import { listChangedAcls } from "./applySteps.ts"
 import { listBlocks } from "./writeBlocks.ts"
 import { ACL_APIS, listUnanswered } from "../flow/control/unansweredRequests.ts"
-
-/** []: how many passes have created deleted ACLs again, when the last one did, and one of its ACLs. */
-export const RestoredAclsRecord = defineKind(
-  "acls-restored",
-  Schema.Tuple([]),
-  Schema.fromJsonString(Schema.Struct({ passes: Schema.Int, atMs: Schema.Finite, example: Schema.String })),
-  withFlow("flow")
-)
+import { planRestorations, readStoredAcls } from "../flow/state/acls.ts"
 
 const FORGET_AFTER_MS = 3_600_000
 
@@ -39,10 +31,10 @@ export const countRestoration = (
   [restored]: ReadonlyArray<Acl>,
   atMs: number
 ): ReadonlyArray<ControlRecord> => {
-  const last = RestoredAclsRecord.get(records, [])
+  const last = readStoredAcls(records).findRestorations()
   // An earlier leader's clock may have been ahead.
   const isExpired = last !== undefined && Math.abs(atMs - last.atMs) >= FORGET_AFTER_MS
-  if (restored === undefined) return isExpired ? [RestoredAclsRecord.tombstone([])] : []
+  if (restored === undefined) return isExpired ? [planRestorations(null)] : []
   const passes = 1 + (isExpired ? 0 : last?.passes ?? 0)
-  return [RestoredAclsRecord.make([], { passes, atMs, example: describeAcl(restored) })]
+  return [planRestorations({ passes, atMs, example: describeAcl(restored) })]
 }

@@ -1,6 +1,5 @@
 /** Decides from the control records alone which of its deleted copies a forced promotion creates again. Pure. */
 import type { ControlRecords } from "../flow/control/recordKind.ts"
-import { RevokedAclRecord } from "./controlRecords.ts"
 import { type Acl, aclKey, isAllow, isDeny, isOneName, isOnTopics, omitAcls } from "./acl.ts"
 import type { AclStep } from "./aclPlan.ts"
 import { listCopiedAcls } from "./aclState.ts"
@@ -10,6 +9,7 @@ import { type ClusterAccess, makeMirrorAcls, makeOpenFilter, toTargetPattern } f
 import type { AclRoute } from "./topicCopies.ts"
 import { LAST_REFRESH, makePermission } from "../topics/permission.ts"
 import { OwnershipRecord } from "../flow/state/topicRecords.ts"
+import { readStoredAcls } from "../flow/state/acls.ts"
 
 const selectOnTopics = (
   acls: ReadonlyArray<Acl>,
@@ -25,8 +25,8 @@ export const listDeletedCopies = (
   listed: ReadonlyArray<Acl>,
   topics: ReadonlyArray<AclRoute>
 ): ReadonlyArray<Acl> => {
-  const deleted = omitAcls(listCopiedAcls(records), listed)
-    .filter((acl) => RevokedAclRecord.get(records, [aclKey(acl)]) !== true)
+  const revoked = readStoredAcls(records).listRevoked()
+  const deleted = omitAcls(listCopiedAcls(records), listed).filter((acl) => !revoked.has(aclKey(acl)))
   const onTopics = selectOnTopics(deleted, topics)
   return deleted.filter((acl) => !isOnTopics(acl) || onTopics.has(acl))
 }

@@ -2,12 +2,12 @@
 import { Effect } from "effect"
 import type { ResolvedFlow } from "../config/types.ts"
 import { orIfDenied } from "../kafka/wire/denied.ts"
-import { RevokedAclRecord } from "./controlRecords.ts"
 import { type Acl, aclKey, isAllow, omitAcls } from "./acl.ts"
 import { fetchAcls } from "./aclRequests.ts"
 import { type AclLog, copiesAll, listCopiedAcls } from "./aclState.ts"
 import type { AclIndex } from "./authorizer.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
+import { planRevocation } from "../flow/state/acls.ts"
 
 /** The ACLs of the other cluster that this one was copied from. */
 export const findOriginals = (other: AclIndex, copy: Acl): ReadonlyArray<Acl> =>
@@ -20,5 +20,5 @@ export const storeRevokedCopies = Effect.fnUntraced(function*(flow: ResolvedFlow
   const copied = copiesAll(flow) ? listCopiedAcls(yield* controlLog.read) : []
   const listed = copied.length === 0 ? null : yield* orIfDenied(fetchAcls(target), null)
   if (listed === null) return
-  yield* controlLog.write(omitAcls(copied, listed).map((acl) => RevokedAclRecord.make([aclKey(acl)], true)))
+  yield* controlLog.write(omitAcls(copied, listed).map((acl) => planRevocation(aclKey(acl), "revoked")))
 })

@@ -4,12 +4,12 @@
  */
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
 import type { ControlRecord, ControlRecords } from "../flow/control/recordKind.ts"
-import { WriteBlockRecord } from "./controlRecords.ts"
 import { loopsBack } from "../topics/topology.ts"
 import { type Acl, aclKey, ANY_PRINCIPAL, DENY, isAllow, toLiteral, TOPIC_RESOURCE, WILDCARD, WRITE } from "./acl.ts"
 import { AclIndex, coversOperation } from "./authorizer.ts"
 import { type FlowSide, listMirrorPrincipals } from "./principals.ts"
 import type { AclRoute } from "./topicCopies.ts"
+import { planWriteBlock, readStoredAcls } from "../flow/state/acls.ts"
 
 export const makeBlock = (topic: string, principal: string): Acl => (
   { ...toLiteral(TOPIC_RESOURCE, topic), principal, host: WILDCARD, operation: WRITE, permissionType: DENY }
@@ -20,13 +20,13 @@ export const resemblesBlock = (acl: Acl): boolean =>
 
 /** The blocks that the flow has recorded for one of its clusters. */
 export const listBlocks = (records: ControlRecords, side: FlowSide): ReadonlyArray<Acl> =>
-  WriteBlockRecord.list(records).flatMap(([[at, topic, principal]]) => at === side ? [makeBlock(topic, principal)] : [])
+  readStoredAcls(records).listBlocks(side).map(({ principal, topic }) => makeBlock(topic, principal))
 
 export const recordBlock = (side: FlowSide, { principal, resourceName }: Acl): ControlRecord =>
-  WriteBlockRecord.make([side, resourceName, principal], true)
+  planWriteBlock(side, { topic: resourceName, principal }, "created")
 
 export const forgetBlock = (side: FlowSide, { principal, resourceName }: Acl): ControlRecord =>
-  WriteBlockRecord.tombstone([side, resourceName, principal])
+  planWriteBlock(side, { topic: resourceName, principal }, "forgotten")
 
 /** Whether the flow creates blocks. */
 export const blocksWrites = ({ control }: ResolvedFlow): boolean => control.isStandbyReadOnly && !control.aclsDryRun

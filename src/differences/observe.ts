@@ -6,7 +6,6 @@ import { orIfDenied } from "../kafka/wire/denied.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { partitionNameOf, type TopicPartition } from "../kafka/wire/partitionName.ts"
 import { endOf, size } from "../util/offsetRanges.ts"
-import { RaisedRetentionRecord } from "./controlRecords.ts"
 import { type AgeLimit, type ExpiryQuery, type FindExpiry, readExpiry } from "./expiry.ts"
 import { type Expiry, judgeDifference, type Judgment } from "./judge.ts"
 import type { LogPair, Measurement } from "./measure.ts"
@@ -14,6 +13,7 @@ import { listNewRaises, mayExplain, type NewRaise } from "./raises.ts"
 import { measureReadableBytes } from "./readableBytes.ts"
 import { compareWithLimit, type Retention } from "./retention.ts"
 import { type CopySizes, readCopySizes } from "./sizes.ts"
+import { readRetentions } from "../flow/state/retentions.ts"
 
 export interface MeasuredPair extends LogPair {
   readonly measured: Partial<Measurement>
@@ -39,8 +39,8 @@ const ALL_EXPIRED: Expiry = { end: Number.MAX_SAFE_INTEGER, rest: "kept" }
 
 const listRaises = (records: ControlRecords, pair: MeasuredPair, isSynced: boolean): ReadonlyArray<PairRaise> => {
   const { copy, source: { partition, topicId }, sourceRetention } = pair
-  const key = [copy.topic, topicId] as const
-  const stored = (RaisedRetentionRecord.get(records, key) ?? []).filter(({ copyId }) => copyId === copy.topicId)
+  const key = { target: copy.topic, sourceId: topicId }
+  const stored = readRetentions(records, key).raises.filter(({ copyId }) => copyId === copy.topicId)
   // Only a sync bounds a new raise, so without one it would cover every later deletion.
   const unstored = isSynced ? listNewRaises(records, key, sourceRetention) : []
   return [

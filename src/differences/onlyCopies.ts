@@ -27,8 +27,8 @@ import { CreatedTopicRecord, OnlyCopyRecord, OwnershipRecord } from "../flow/sta
 import { INHERITED_CAUSE, type TargetRef } from "../topics/ownership.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { listStoredRoutes } from "../topics/targetIds.ts"
-import { DivergedRecord, EqualStartRecord } from "../offsets/equalRecords.ts"
 import { listStoredGaps, type StoredGap } from "../flow/state/storedGaps.ts"
+import { readEqualLogs } from "../flow/state/equalLogs.ts"
 
 /** "lost": the source had the records. "written": clients have written them on the target. */
 export type OnlyCopyKind = "lost" | "written"
@@ -51,27 +51,16 @@ interface OnlyCopyCause {
 export const listTruncations = (records: ControlRecords): ReadonlyArray<StoredGap> =>
   listStoredGaps(records).filter(({ kind }) => kind === "truncated" || kind === "rewound")
 
-/** The partitions that have diverged, also those of target topics that were deleted since. */
-const listDiverged = (records: ControlRecords) => {
-  const diverged = DivergedRecord.list(records)
-  if (diverged.length === 0) return []
-  const names = new Map(EqualStartRecord.list(records).map(([[targetId], topics]) => [targetId, topics]))
-  return diverged.flatMap(([[targetId, partition], value]) => {
-    const topics = names.get(targetId)
-    return topics === undefined ? [] : [{ ...topics, ...value, targetId, partition: Number(partition) }]
-  })
-}
-
 /** A source topic in which the flow has found a truncation since this wall-clock time, with translated or with equal offsets. */
 export const findTruncatedSince = (records: ControlRecords, sinceMs: number): string | undefined =>
   listTruncations(records).find(({ foundAtMs }) => foundAtMs > sinceMs)?.topic ??
-    listDiverged(records).find(({ truncatedAtMs = -Infinity }) => truncatedAtMs > sinceMs)?.topic
+    readEqualLogs(records).listDiverged().find(({ truncatedAtMs = -Infinity }) => truncatedAtMs > sinceMs)?.topic
 
 /** By target topic, for those that have a cause. Pure. */
 const listCauses = (records: ControlRecords, topics: ReadonlyArray<MirroredTopic>) => {
   const written = Map.groupBy(listStoredRoutes(records, ["target", "routed"]), ({ target }) => target)
   const truncations = Map.groupBy(listTruncations(records), ({ topic }) => topic)
-  const diverged = Map.groupBy(listDiverged(records), ({ target }) => target)
+  const diverged = Map.groupBy(readEqualLogs(records).listDiverged(), ({ target }) => target)
   const cuts = Map.groupBy(listCutsWithRecords(records), ({ target }) => target)
   const passedOver = Map.groupBy(PassedOverRecord.list(records), ([[name]]) => name)
   const listOfTarget = (name: string, routes: ReadonlyArray<MirroredTopic>): ReadonlyArray<OnlyCopyCause> => {

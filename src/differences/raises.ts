@@ -10,10 +10,8 @@
  * retention, restores the old one and loads records with old timestamps has lost their copies, and must learn of that.
  */
 import type { ControlRecords } from "../flow/control/recordKind.ts"
-import { ExpiredEndsRecord, RaisedRetentionRecord, SeenRetentionRecord } from "./controlRecords.ts"
 import { compareWithLimit, type LogExtent, type Retention, type SizeLimit, toRetention } from "./retention.ts"
-
-export type StoredRaise = NonNullable<ReturnType<typeof RaisedRetentionRecord.get>>[number]
+import { readRetentions, type RouteKey, type StoredRaise } from "../flow/state/retentions.ts"
 
 /** A raise that no sync has stored yet, so the copy's present log start offsets apply. */
 export interface NewRaise extends Pick<StoredRaise, "ends"> {
@@ -26,21 +24,19 @@ export interface NewRaise extends Pick<StoredRaise, "ends"> {
 export const mayExplain = ({ sizeLimit }: NewRaise, copy: LogExtent): boolean =>
   sizeLimit === null || compareWithLimit(copy, sizeLimit) !== "below"
 
-export type RouteKey = readonly [target: string, sourceId: string]
-
 /** The source's retention at the last sync, and its end offsets then. Null if no sync has stored them. */
 export const readSeenRetention = (
   records: ControlRecords,
   key: RouteKey
 ): (Retention & Pick<StoredRaise, "ends">) | null => {
-  const seen = SeenRetentionRecord.get(records, key)
+  const { seen } = readRetentions(records, key)
   return seen === undefined ? null : { ...toRetention((name) => seen.configs[name]), ends: seen.ends }
 }
 
 /** `present` is the source's retention. */
 export const listNewRaises = (records: ControlRecords, key: RouteKey, present: Retention): ReadonlyArray<NewRaise> => {
   // Release 0.9.0 has stored no bounds, so its excuse ends at the copy's log start offsets when this release first runs.
-  const unbounded = RaisedRetentionRecord.get(records, key) === undefined && ExpiredEndsRecord.get(records, key)
+  const unbounded = readRetentions(records, key).unboundedEnds
   const inherited = unbounded ? [{ ends: unbounded, retentionMs: null, sizeLimit: null }] : []
   const old = readSeenRetention(records, key)
   if (old === null) return inherited

@@ -14,7 +14,6 @@ import { isCutIn, listCurrentCuts } from "../flow/state/cuts.ts"
 import { orderRecords } from "../flow/commands/sender.ts"
 import type { ControlLog } from "../flow/control/controlLog.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
-import { EqualProducerRecord, EqualStartRecord } from "../offsets/equalRecords.ts"
 import { OffsetMap } from "../offsets/offsetMap.ts"
 import type { OffsetMapReader } from "../offsets/offsetsTopic.ts"
 import { NO_HISTORY } from "../offsets/restoreRuns.ts"
@@ -25,6 +24,7 @@ import type { EqualPartition, TargetLog } from "./targetLogs.ts"
 import { hasPadding, listPartitions, findStoredProducerId, readTargetLogs } from "./targetLogs.ts"
 import { offsetModeOf } from "../config/offsetMode.ts"
 import { poll } from "../kafka/wire/poll.ts"
+import { planEqualProducer, readEqualLogs } from "../flow/state/equalLogs.ts"
 
 type Ends = { readonly source: Cluster; readonly target: Cluster }
 type ReadRecords = Effect.Effect<ControlRecords, WireError>
@@ -55,7 +55,7 @@ export const ensureProducerId = Effect.fnUntraced(function*(target: Cluster, con
       transactionTimeoutMs: 0x7fff_ffff
     })
     if (code !== NONE) return yield* brokerError(initProducerId.name, code, "")
-    return [EqualProducerRecord.make([], String(producerId))]
+    return [planEqualProducer(producerId)]
   })
   yield* orderRecords(
     controlLog,
@@ -75,7 +75,12 @@ const keyOf = (at: EqualPartition): string => `${at.topicId}/${at.target}/${at.p
 
 /** The partitions that the flow has begun with equal offsets, of all source topics or of these. */
 export const listBegun = (records: ControlRecords, topics?: ReadonlyArray<{ readonly sourceId: string }>) => {
-  const all = EqualStartRecord.list(records).map(([[, partition], at]) => ({ ...at, partition: Number(partition) }))
+  const all = readEqualLogs(records).listStarts().map(({ partition, target, topic, topicId }) => ({
+    topic,
+    topicId,
+    target,
+    partition
+  }))
   const ids = topics && new Set(topics.map(({ sourceId }) => sourceId))
   return [...new Map(all.map((at) => [keyOf(at), at])).values()].filter((at) => ids?.has(at.topicId) ?? true)
 }

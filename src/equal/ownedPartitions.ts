@@ -20,7 +20,6 @@ import { partitionName, partitionNameOf } from "../kafka/wire/partitionName.ts"
 import { nowMs } from "../kafka/wire/retry.ts"
 import type { ControlLog } from "../flow/control/controlLog.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
-import { DivergedRecord, EqualStartRecord } from "../offsets/equalRecords.ts"
 import {
   describeLateStart,
   describeOvertaken,
@@ -43,6 +42,7 @@ import { type LeaderRequest, queryPartitions } from "../txn/ledger/leaderRequest
 import { describeProducers } from "../kafka/wire/messages/describeProducers.ts"
 import type { ProducerId } from "../kafka/wire/protocol/bytes.ts"
 import type { ResponseOf } from "../kafka/wire/protocol/schema.ts"
+import { planDivergence, planEqualStart, readEqualLogs } from "../flow/state/equalLogs.ts"
 
 // Reads what a leader remembers of the flow's producer, which outlasts the deletion of its records.
 
@@ -126,8 +126,10 @@ export const nextOffsetOf = ({ end, firstOffset }: TargetLog): number => Math.ma
 
 /** Where a deleted predecessor of the target partition began. The consumer's position may be lost along with it. */
 const findEarlierStart = (records: ControlRecords, at: EqualPartition, { targetId }: TargetLog): number | null => {
-  const starts = EqualStartRecord.list(records).flatMap(([[id, partition, start], { topicId }]) =>
-    id !== targetId && topicId === at.topicId && Number(partition) === at.partition ? [Number(start)] : []
+  const starts = readEqualLogs(records).listStarts().flatMap((start) =>
+    start.targetId !== targetId && start.topicId === at.topicId && start.partition === at.partition
+      ? [start.offset]
+      : []
   )
   return starts.length === 0 ? null : Math.max(...starts)
 }
@@ -202,7 +204,7 @@ export class OwnedPartitions {
     truncatedAtMs?: number
   ): Effect.Effect<void> {
     const value = { offset, problem, ...truncatedAtMs !== undefined && { truncatedAtMs } }
-    this.#diverged.set(...DivergedRecord.make([log.targetId, String(at.partition)], value))
+    this.#diverged.set(...planDivergence({ targetId: log.targetId, partition: at.partition }, value))
     this.setLog(at, { ...log, problem })
     return Effect.andThen(this.#onChange(at), Effect.ignore(this.#storeDiverged()))
   }
@@ -273,8 +275,7 @@ export class OwnedPartitions {
         } else if (decision.kind === "begin") {
           const { firstOffset } = decision
           amend({ firstOffset })
-          const key = [log.targetId, String(at.partition), String(firstOffset)] as const
-          records.push(EqualStartRecord.make(key, { topic: at.topic, topicId: at.topicId, target: at.target }))
+          records.push(planEqualStart({ ...at, targetId: log.targetId, offset: firstOffset }))
           this.#warnOfLateStart(stored, at, log, firstOffset)
         }
       }

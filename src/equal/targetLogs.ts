@@ -15,9 +15,9 @@ import { OperationFailed, type WireError } from "../kafka/wire/errors.ts"
 import { partitionIndexes, partitionName, type SourcePartition } from "../kafka/wire/partitionName.ts"
 import type { ProducerId } from "../kafka/wire/protocol/bytes.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
-import { DivergedRecord, EqualProducerRecord, EqualStartRecord } from "../offsets/equalRecords.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { describeForeign, describeRecreatedSource, describeShared, describeShift } from "./messages.ts"
+import { readEqualLogs } from "../flow/state/equalLogs.ts"
 
 /** A source partition and its target topic. */
 export interface EqualPartition extends SourcePartition {
@@ -66,15 +66,15 @@ export const listPartitions = (topics: ReadonlyArray<MirroredTopic>): ReadonlyAr
   )
 
 export const findStoredProducerId = (records: ControlRecords): ProducerId | null => {
-  const text = EqualProducerRecord.get(records, [])
+  const text = readEqualLogs(records).findProducerId()
   return text === undefined ? null : Number.isSafeInteger(Number(text)) ? Number(text) : BigInt(text)
 }
 
 /** Indexes the first offsets by target topic id and partition. The highest counts, because padding follows the source's log start. */
 const indexStarts = (records: ControlRecords) =>
   new Map(
-    EqualStartRecord.list(records)
-      .map(([[id, partition, offset], at]) => [`${id}/${partition}`, { ...at, offset: Number(offset) }] as const)
+    readEqualLogs(records).listStarts()
+      .map((start) => [`${start.targetId}/${start.partition}`, start] as const)
       .sort(([, a], [, b]) => a.offset - b.offset)
   )
 
@@ -116,7 +116,7 @@ const inspectLog = Effect.fnUntraced(function*(
     batch.producerId === producerId && batch.baseSequence === toSequence(batch.baseOffset)
   const last = start < end ? yield* readHeader(cluster, at, targetId, end - 1) : null
   const log = { ...unused, equalEnd: end, firstOffset: first.offset, lastTimestampMs: Number(last?.maxTimestamp ?? -1) }
-  const stored = DivergedRecord.get(records, [targetId, String(at.partition)])
+  const stored = readEqualLogs(records).findDivergence({ targetId, partition: at.partition })
   if (last === null || isEqual(last)) {
     return stored === undefined ? log : { ...log, equalEnd: Math.min(end, stored.offset), problem: stored.problem }
   }

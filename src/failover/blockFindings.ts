@@ -3,10 +3,10 @@ import { listTopics } from "../util/plural.ts"
 import type { FlowSide } from "../acls/principals.ts"
 import { blocksWrites, listBlocks, planBlocks, type UnblockableTopic } from "../acls/writeBlocks.ts"
 import { makeCommand } from "../flow/findings/commandText.ts"
-import { WritableTopicRecord } from "../acls/controlRecords.ts"
 import { aboutFlow, aboutTopic, type Finding, makeFinding } from "../flow/findings/finding.ts"
 import { isRerouted, listOtherRoutes } from "../mirror/transforms/routed.ts"
 import type { AccessSnapshot, ComparedAcls } from "./access.ts"
+import { readStoredAcls } from "../flow/state/acls.ts"
 
 type BlockContext = Pick<AccessSnapshot, "config" | "flow">
 
@@ -24,9 +24,7 @@ export const reportWrittenStandby = (context: BlockContext, topic: string): Find
 /** What the control records alone show. */
 export const findLeftoverBlocks = (snapshot: AccessSnapshot): ReadonlyArray<Finding> => {
   const { flow, records, topics } = snapshot
-  const writable = topics.filter(({ target }) =>
-    blocksWrites(flow) && WritableTopicRecord.get(records, [target]) === true
-  )
+  const writable = topics.filter(({ target }) => blocksWrites(flow) && readStoredAcls(records).isLeftWritable(target))
   const onSource = new Set(listBlocks(records, "source").map(({ resourceName }) => resourceName))
   const blocked = topics.map(({ source }) => source).filter((topic) => onSource.has(topic))
   const message = `applications cannot write to ${listTopics(blocked)} on "${flow.source}": promote has blocked them`

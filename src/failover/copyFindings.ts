@@ -2,11 +2,11 @@
 import type { ResolvedFlow } from "../config/types.ts"
 import { listFirst } from "../util/text.ts"
 import { type Acl, describeAcl } from "../acls/acl.ts"
-import { RestoredAclsRecord } from "../acls/deletedCopies.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import { aboutFlow, type Finding, makeFinding } from "../flow/findings/finding.ts"
 import { type RemedyContext, toClosingSteps, toCommands } from "./aclRemedies.ts"
 import { copiesAll } from "../acls/aclState.ts"
+import { readStoredAcls } from "../flow/state/acls.ts"
 
 const describeAcls = (acls: ReadonlyArray<Acl>): string => listFirst(acls.map(describeAcl), 3, "; ")
 
@@ -18,7 +18,7 @@ const reportDeletion = ({ name, target }: ResolvedFlow, message: string): Findin
 
 /** A single deletion may have been a mistake, which the sync has repaired. */
 export const findRepeatedDeletion = (flow: ResolvedFlow, records: ControlRecords): ReadonlyArray<Finding> => {
-  const restored = RestoredAclsRecord.get(records, [])
+  const restored = readStoredAcls(records).findRestorations()
   if (restored === undefined || restored.passes < 2) return []
   const { example, passes } = restored
   const message =

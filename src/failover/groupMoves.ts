@@ -5,13 +5,13 @@ import { partitionName, partitionNameOf } from "../kafka/wire/partitionName.ts"
 import { makeCommand } from "../flow/findings/commandText.ts"
 import { hasMoveEnded, type LastOffsets, readMovedGroups } from "../flow/state/movedGroups.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
-import { SyncedOffsetsRecord } from "../offsets/controlRecords.ts"
 import { aboutGroup, type Finding, makeFinding } from "../flow/findings/finding.ts"
 import type { AssessedOffset } from "../sync/groupPass.ts"
 import type { GroupInventory, ListedGroup } from "./groupInventory.ts"
 import { reportOvertaken } from "./offsetFindings.ts"
 import { listMovingOffsets, type TopicSnapshot } from "./snapshot.ts"
 import { isPromoted, toNames } from "./topicInventory.ts"
+import { readStoredGroups } from "../flow/state/groups.ts"
 
 const STREAMS_INTERNAL = /-(changelog|repartition|subscription-(registration|response)(-\d+)?-topic)$/i
 
@@ -118,8 +118,8 @@ const wasSynced = (
   records: ControlRecords,
   { group, position, targetPartition, targetTopic }: AssessedOffset
 ): boolean =>
-  SyncedOffsetsRecord.get(records, [group, targetTopic])
-    ?.some(([partition, source]) => partition === targetPartition && source === position) === true
+  readStoredGroups(records).findSynced(group, targetTopic)
+    ?.some(({ partition, sourceOffset }) => partition === targetPartition && sourceOffset === position) === true
 
 /** For a group whose offsets in promoted topics are too early. `why` completes the message. */
 export const reportStaleOffsets = (

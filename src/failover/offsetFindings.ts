@@ -8,7 +8,6 @@ import type { ClusterAddress } from "../kafka/wire/clusterAddress.ts"
 import type { ResolvedFlow } from "../config/types.ts"
 import { makeGroupCommand } from "../flow/findings/adminCommand.ts"
 import { makeCommand } from "../flow/findings/commandText.ts"
-import { AheadGroupRecord } from "../sync/controlRecords.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import { DirectionRecord } from "../flow/state/commandRecords.ts"
 import { aboutGroup, type Finding, IF_INTENDED, makeFinding, NEXT_STEP, type Remedy } from "../flow/findings/finding.ts"
@@ -18,6 +17,7 @@ import type { AssessedOffset } from "../sync/groupPass.ts"
 import type { GroupExcuse } from "../sync/missedRecords.ts"
 import type { TopicSnapshot } from "./snapshot.ts"
 import { toNames } from "./topicInventory.ts"
+import { readStoredGroups } from "../flow/state/groups.ts"
 
 type Offsets = ReadonlyArray<AssessedOffset>
 
@@ -245,9 +245,9 @@ const findUnverified: OffsetRule = ({ flow }, group, offsets) => {
 /** Without the source: the groups that were ahead when group sync last compared them. */
 export const findLastKnownAhead = ({ flow, pending, records }: TopicSnapshot): ReadonlyArray<Finding> => {
   const topics = new Set(toNames(pending))
-  const stored = AheadGroupRecord.list(records).filter(([[, topic]]) => topics.has(topic))
-  return [...Map.groupBy(stored, ([[group]]) => group)].map(([group, ofGroup]) => {
-    const where = ofGroup.flatMap(([, offsets]) => offsets).map(([name, offset]) => `${name} from offset ${offset}`)
+  const stored = readStoredGroups(records).listAhead().filter(({ topic }) => topics.has(topic))
+  return [...Map.groupBy(stored, ({ group }) => group)].map(([group, ofGroup]) => {
+    const where = ofGroup.flatMap(({ offsets }) => offsets).map(([name, offset]) => `${name} from offset ${offset}`)
     const message =
       `at the last sync, group ${group} had later offsets on "${flow.target}" than on "${flow.source}", so it may skip records of ${
         where.join(", ")

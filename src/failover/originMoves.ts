@@ -2,14 +2,14 @@
  * Moves groups from the copies of the target's topics to the originals (sync/originOffsets.ts). The target may have its own group
  * of the same name, so an offset there is replaced only if an earlier `promote` has committed it.
  */
-import { Clock, Effect } from "effect"
+import { Clock, Effect, Schema } from "effect"
 import type { ResolvedFlow } from "../config/types.ts"
 import { type GroupKind, type GroupPosition, NOT_STARTED } from "../kafka/admin/groupOffsets.ts"
 import { partitionNameOf } from "../kafka/wire/partitionName.ts"
 import { readMovedGroups } from "../flow/state/movedGroups.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
+import { defineKind, withFlow } from "../flow/control/recordKind.ts"
 import { mayMirrorTopic, writesRenamedCopy } from "../topics/topology.ts"
-import { OriginCommitRecord } from "../sync/controlRecords.ts"
 import { type CommitMode, openCommits, toActiveFailure } from "../sync/groupCommit.ts"
 import { GROUP_CONCURRENCY } from "../sync/groupPositions.ts"
 import {
@@ -20,6 +20,15 @@ import {
   readKeptOffsets
 } from "../sync/originOffsets.ts"
 import type { FlowReader } from "./reader.ts"
+import { json, Text, TwoParts } from "../flow/control/fields.ts"
+
+/** [group id, topic of the target]: by partition, the offset in that original which `promote` has committed. */
+export const OriginCommitRecord = defineKind(
+  "origin-commit",
+  TwoParts,
+  json(Schema.Record(Text, Schema.Number)),
+  withFlow("topic")
+)
 
 /** What a failover does with one group's offsets in the copies. */
 export interface OriginMove {

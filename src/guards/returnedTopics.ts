@@ -12,7 +12,6 @@ import { aboutFlow, type Finding, makeFinding } from "../flow/findings/finding.t
 import { readGroupProgress } from "../kafka/admin/groupProgress.ts"
 import { partitionNameOf, type SourcePartition } from "../kafka/wire/partitionName.ts"
 import { isTopicId } from "../kafka/wire/topicId.ts"
-import { CheckingRecord } from "../repair/controlRecords.ts"
 import { readStoredAsDone } from "../repair/storedAsDone.ts"
 import { ACCEPT_DUPLICATES } from "../topics/foreignTopics.ts"
 import { isHeartbeatTopic } from "../topics/naming.ts"
@@ -26,13 +25,14 @@ import { listTopics } from "../util/plural.ts"
 import type { Facts } from "./facts.ts"
 import { type Guard, NO_FINDINGS } from "./guard.ts"
 import { readCommands } from "../flow/state/flowCommands.ts"
+import { listCheckingGroups } from "../flow/state/repair.ts"
 
 type Topics = ReadonlyArray<MirroredTopic>
 
 /** Returns the offset after the last one that a flow has stored as processed. Null if only its group knows that. */
 const readProcessedEnds = Effect.fnUntraced(function*({ clusters }: Facts, { name, records }: FlowRecords) {
   // In share mode without the ledger, repair keeps the processed offsets in the control topic.
-  const checked = CheckingRecord.list(records).map(([[groupId]]) => readStoredAsDone(records, groupId))
+  const checked = listCheckingGroups(records).map((groupId) => readStoredAsDone(records, groupId))
   if (checked.length > 0) return (at: SourcePartition) => Math.max(...checked.map((list) => endOf(list(at))))
   const ledger = yield* readFlowLedger(clusters.target, name)
   if (ledger.kind !== "read" || !listsAllMirrored(ledger.state)) return null

@@ -8,17 +8,16 @@ import { findTopic } from "../kafka/admin/internalTopic.ts"
 import { orIfDenied } from "../kafka/wire/denied.ts"
 import { OperationFailed } from "../kafka/wire/errors.ts"
 import { partitionNameOf } from "../kafka/wire/partitionName.ts"
-import { EarlierRunsRecord } from "../offsets/controlRecords.ts"
 import { topicIdOf } from "../offsets/laneRecords.ts"
 import { offsetsTopicName, openOffsetsTopic } from "../offsets/offsetsTopic.ts"
 import { splitRecord } from "../offsets/splitRecords.ts"
-import { EarlierCopiesRecord } from "../sync/controlRecords.ts"
 import { slotsOf, writeEntries } from "../txn/ledger/bypassPeriods.ts"
 import { ledgerTopicName } from "../txn/ledger/ledgerTopic.ts"
 import { makeProducer } from "../txn/producer/producer.ts"
 import { between } from "../util/offsetRanges.ts"
 import { toAnchoredRuns } from "./anchors.ts"
 import { type CopiedPartition, findAnchors, type TakingOver } from "./laggingGroups.ts"
+import { planEarlierCopies, planEarlierRuns } from "../flow/state/earlierMirror.ts"
 
 export interface ResumedPartition extends CopiedPartition {
   readonly topicId: string
@@ -36,7 +35,7 @@ const openBegunMap = Effect.fnUntraced(function*({ name }: ResolvedFlow, { sourc
 const recordEnds = Effect.fnUntraced(
   function*({ clusters, flow }: TakingOver, resumed: ReadonlyArray<ResumedPartition>) {
     const records = resumed.filter(({ targetEnd }) => targetEnd > 0).map(({ partition, target, targetEnd, targetId }) =>
-      EarlierCopiesRecord.make([target, String(partition)], { targetId, end: targetEnd })
+      planEarlierCopies({ topic: target, partition }, { targetId, end: targetEnd })
     )
     if (records.length === 0) return
     const controlLog = yield* makeControlLog({ ...clusters, flow: flow.name, log: () => {} })
@@ -67,7 +66,7 @@ export const recordInMap = Effect.fnUntraced(
     const records = resumed.filter((one) => anchors.has(partitionNameOf(one))).map((one) => {
       const { offset: sourceEnd, partition, targetEnd, targetId, topic, topicId: sourceId } = one
       const value = { sourceId, targetId, sourceEnd, targetEnd, runs: toRuns(one) }
-      return EarlierRunsRecord.make([topic, String(partition)], value)
+      return planEarlierRuns({ topic, partition }, value)
     })
     if (records.length === 0) return
     const controlLog = yield* makeControlLog({ ...clusters, flow: flow.name, log: () => {} })

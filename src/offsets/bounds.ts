@@ -42,7 +42,7 @@ export type BoundName =
   | "tail"
   /** A copy from before a replay, which the replay has not replaced. */
   | "superseded-copy"
-  /** A copy that was written without the offset map (offsets/periods.ts). */
+  /** A copy that was written without the offset map (flow/state/periods.ts). */
   | "unmapped-period"
   /** A copy that was written at-least-once in share mode, and whose map record may be missing. */
   | "unordered-period"

@@ -3,7 +3,7 @@
  * hold a record, a transaction marker or an aborted record, so it is fetched (recordScanner.ts).
  *
  * A copy that the map lacks cannot be distinguished from a foreign record. So fetch the last stable offset before the map is
- * read, and classify only the offsets below it. Periods with a weaker guarantee leave such copies too (offsets/periods.ts).
+ * read, and classify only the offsets below it. Periods with a weaker guarantee leave such copies too (flow/state/periods.ts).
  */
 import { Effect } from "effect"
 import type { IdentifiedPartition } from "../kafka/group/fetch/fetchPartition.ts"

@@ -8,10 +8,10 @@ import type { WireError } from "../kafka/wire/errors.ts"
 import { partitionName, partitionNameOf, type SourcePartition } from "../kafka/wire/partitionName.ts"
 import { listSourcePartitions, type MirroredTopic } from "../topics/selectTopics.ts"
 import { between } from "../util/offsetRanges.ts"
-import { EarlierRunsRecord } from "./controlRecords.ts"
 import { topicIdOf } from "./laneRecords.ts"
 import type { SourceEntry } from "./record.ts"
 import { looseRun, type Run } from "./run.ts"
+import { readEarlierMirror } from "../flow/state/earlierMirror.ts"
 
 interface EarlierCopies {
   readonly at: SourcePartition
@@ -27,7 +27,7 @@ interface CopiedLogs {
 
 /** The records may be anywhere on the target, unless a take-over has found out more. */
 const listRuns = (records: ControlRecords, { at, sourceEnd, targetEnd, targetId }: CopiedLogs): ReadonlyArray<Run> => {
-  const known = EarlierRunsRecord.get(records, [at.topic, String(at.partition)])
+  const known = readEarlierMirror(records).findRuns(at)
   const applies = known?.sourceId === at.topicId && known.targetId === targetId && known.sourceEnd <= sourceEnd &&
     known.targetEnd <= targetEnd
   if (!applies) return [looseRun(0, sourceEnd, 0, targetEnd - 1)]

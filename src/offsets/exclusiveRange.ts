@@ -4,9 +4,9 @@ import { findOpenings } from "../flow/state/directions.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { listStoredRoutes } from "../topics/targetIds.ts"
-import { readPeriods } from "./periods.ts"
 import { type OffsetMap, targetMapOf } from "./offsetMap.ts"
 import { findSourceMap } from "./snapshot.ts"
+import { readPeriods } from "../flow/state/periods.ts"
 
 /** Returns a function from a topic and the id of its copy to a function from a partition to that offset, which may be Infinity. */
 export const findExclusiveStarts = (map: OffsetMap, records: ControlRecords) => {

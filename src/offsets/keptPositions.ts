@@ -4,10 +4,10 @@
  */
 import type { TopicPartition } from "../kafka/wire/partitionName.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
-import { SyncedOffsetsRecord } from "./controlRecords.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import type { ArchiveOptions } from "./archiving.ts"
 import { topicIdOf } from "./laneRecords.ts"
+import { readStoredGroups } from "../flow/state/groups.ts"
 
 /** `latest` is from this process's last group sync. A new leader has had none, so the stored offsets count too. */
 export const indexPositions = (
@@ -17,8 +17,8 @@ export const indexPositions = (
 ): ArchiveOptions["positionsOf"] => {
   const sourceOf = new Map(topics.map(({ source, target }) => [target, source]))
   const idOf = new Map(topics.map(({ source, sourceId }) => [source, topicIdOf(source, sourceId)]))
-  const stored = SyncedOffsetsRecord.list(records).flatMap(([[, target], offsets]) =>
-    offsets.map(([partition, position]) => ({ topic: sourceOf.get(target) ?? "", partition, position }))
+  const stored = readStoredGroups(records).listSynced().flatMap(({ offsets, target }) =>
+    offsets.map(({ partition, sourceOffset: position }) => ({ topic: sourceOf.get(target) ?? "", partition, position }))
   )
   const byPartition = Map.groupBy([...latest, ...stored], ({ partition, topic }) => `${idOf.get(topic)}/${partition}`)
   return (topicId, partition) =>

@@ -6,7 +6,6 @@ import type { TopicMetadata } from "../kafka/wire/cluster.ts"
 import { partitionName, type TopicPartition } from "../kafka/wire/partitionName.ts"
 import type { Cut } from "../flow/state/cuts.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
-import type { PeriodEnds } from "./periods.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import type { CopyIndex } from "./copyIndex.ts"
 import { topicIdOf } from "./laneRecords.ts"
@@ -15,6 +14,7 @@ import type { OffsetMap, SourcePartitionMap, TargetPartitionMap } from "./offset
 import type { FindCopiedBack } from "./otherDirection.ts"
 import type { FindRestored } from "./restoreRuns.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
+import type { PeriodEnds } from "../flow/state/periods.ts"
 
 /** By partition name. */
 export type PartitionOffsets = ReadonlyMap<string, number>

@@ -18,7 +18,6 @@ import type { WireError } from "../kafka/wire/errors.ts"
 import { partitionIndexes, partitionName, partitionNameOf } from "../kafka/wire/partitionName.ts"
 import { isCutIn, listCuts, listOpenCuts } from "../flow/state/cuts.ts"
 import type { ControlLog } from "../flow/control/controlLog.ts"
-import { readPeriods } from "./periods.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import type { FindSharedTargets } from "../topics/sharedTargets.ts"
 import type { TargetClassifier } from "./classifier.ts"
@@ -39,6 +38,7 @@ import {
   type TranslationSnapshot
 } from "./snapshot.ts"
 import { TargetTails } from "./targetTails.ts"
+import { readPeriods } from "../flow/state/periods.ts"
 
 export interface TranslatorOptions {
   /** Null while it is down. */

@@ -15,10 +15,15 @@ import type { WireError } from "../kafka/wire/errors.ts"
 import { partitionNames } from "../kafka/wire/partitionName.ts"
 import { nowMs } from "../kafka/wire/retry.ts"
 import type { ControlLog } from "../flow/control/controlLog.ts"
-import { UnmappedProcessRecord, UnmappedEndRecord, UnmappedModeRecord } from "./controlRecords.ts"
 import { listReachableHighWatermarks } from "../kafka/admin/listOffsets.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
-import { findUnmappedMode, unmappedEndKey } from "./periods.ts"
+import {
+  findUnmappedMode,
+  listUnmappedProcesses,
+  planUnmappedEnd,
+  planUnmappedHeartbeat,
+  planUnmappedLeave
+} from "../flow/state/periods.ts"
 
 const HEARTBEAT_MS = 60_000
 /** A process without a heartbeat for this long is presumed dead. */
@@ -34,17 +39,13 @@ export const beginUnmappedPeriod = Effect.fnUntraced(function*(
   controlLog: ControlLog,
   mode: GroupProtocol
 ): Effect.fn.Return<void, WireError, Scope.Scope> {
-  const key = [randomUUID()] as const
-  let heartbeats = 0
-  const heartbeat = Effect.flatMap(controlLog.read, (known) => {
-    const now = findUnmappedMode(known)
-    const entries = now === "share" || now === mode ? [] : [UnmappedModeRecord.make([], mode)]
-    return controlLog.write([...entries, UnmappedProcessRecord.make(key, heartbeats++)])
-  })
-  const leave = Effect.timeoutOption(
-    Effect.interruptible(controlLog.write([UnmappedProcessRecord.tombstone(key)])),
-    LEAVE_MS
+  const id = randomUUID()
+  let count = 0
+  const heartbeat = Effect.flatMap(
+    controlLog.read,
+    (known) => controlLog.write(planUnmappedHeartbeat(known, { id, mode, count: count++ }))
   )
+  const leave = Effect.timeoutOption(Effect.interruptible(controlLog.write([planUnmappedLeave(id)])), LEAVE_MS)
   yield* Effect.addFinalizer(() => Effect.ignore(leave))
   yield* heartbeat
   yield* Effect.forkScoped(Effect.forever(Effect.andThen(Effect.sleep(HEARTBEAT_MS), Effect.ignore(heartbeat))))
@@ -67,7 +68,7 @@ export const endUnmappedPeriod = (
     if (mode === null) return
     const now = yield* nowMs
     lastSeen = new Map(
-      UnmappedProcessRecord.list(known).map(([[key], value]) => {
+      listUnmappedProcesses(known).entries().map(([key, value]) => {
         const before = lastSeen.get(key)
         return [key, before?.value === value ? before : { value, sinceMs: now }]
       })
@@ -77,13 +78,10 @@ export const endUnmappedPeriod = (
     const { found, missing } = yield* listReachableHighWatermarks(source, list)
     // The period continues until every end offset is known.
     if (missing.size > 0) return
-    const ends = list.map(({ partitions, source: name, sourceId }) =>
-      UnmappedEndRecord.make(
-        unmappedEndKey({ source: name, sourceId }, mode),
-        partitionNames(name, partitions).map((at) => found.get(at) ?? null)
-      )
-    )
-    const processes = [...lastSeen.keys()].map((id) => UnmappedProcessRecord.tombstone([id]))
-    yield* controlLog.write([...ends, UnmappedModeRecord.tombstone([]), ...processes])
+    const ended = list.map((topic) => {
+      const ends = partitionNames(topic.source, topic.partitions).map((at) => found.get(at) ?? null)
+      return { ...topic, ends }
+    })
+    yield* controlLog.write([...planUnmappedEnd(mode, ended), ...lastSeen.keys().map(planUnmappedLeave)])
   })
 }

@@ -21,8 +21,8 @@ import { orIfDenied } from "../kafka/wire/denied.ts"
 import { MutableRangeSet } from "../util/mutableRangeSet.ts"
 import { readOrigin } from "../mirror/copy/deadLetters.ts"
 import { isLedgerUnused } from "../start/checkLedger.ts"
-import { DeadLetterStartRecord } from "./controlRecords.ts"
 import { type DeadLetteredOffsets, findDeadLetterStart } from "./deadLetteredOffsets.ts"
+import { planDeadLetterStart, readKnownEnds } from "../flow/state/knownEnds.ts"
 
 /**
  * Separates the dead-letter records that a flow or a ledger finds at its start from its own. A process calls this before it stores
@@ -41,14 +41,14 @@ export const storeDeadLetterStart = Effect.fnUntraced(
     const ledger = yield* orIfDenied(findTopic(target, ledgerTopicName(name)), undefined)
     const hasLedger = ledger !== undefined && !(yield* isLedgerUnused(target, ledger))
     const records = yield* controlLog.read
-    const stored = DeadLetterStartRecord.get(records, [topic.id])
+    const stored = readKnownEnds(records).ofDeadLetters(topic.id)
     // Without its control topic, every start of a flow would seem to be the first.
     if (controlLog.problem() !== null || (stored !== undefined && hasLedger)) return
     const isFirstRun = !hasLedger && listStoredRoutes(records, ["target", "routed"]).length === 0
     // The records of a partition without a leader count for the flow, but not for its ledger.
     const flowStart = stored?.flowStart ?? (isFirstRun ? listEnds(0) : [])
     const start = { flowStart, ledgerStart: listEnds(Number.MAX_SAFE_INTEGER) }
-    if (!isDeepStrictEqual(start, stored)) yield* controlLog.write([DeadLetterStartRecord.make([topic.id], start)])
+    if (!isDeepStrictEqual(start, stored)) yield* controlLog.write([planDeadLetterStart(topic.id, start)])
   }
 )
 

@@ -9,7 +9,7 @@ import { findReplay, listReplayHistory, replayKey } from "../flow/state/replays.
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import { sourceEndOf } from "../offsets/run.ts"
 import type { Runs } from "../offsets/runs.ts"
-import { DeadLetterStartRecord } from "./controlRecords.ts"
+import { readKnownEnds } from "../flow/state/knownEnds.ts"
 
 /** The offsets of a source partition that were dead-lettered in one generation. */
 export interface DeadLetteredOffsets extends SourcePartition {
@@ -19,7 +19,7 @@ export interface DeadLetteredOffsets extends SourcePartition {
 
 /** Where the flow's own records begin in a partition of the dead-letter topic, and where those of its present ledger do. */
 export const findDeadLetterStart = (records: ControlRecords, topicId: string, partition: number) => {
-  const stored = DeadLetterStartRecord.get(records, [topicId])
+  const stored = readKnownEnds(records).ofDeadLetters(topicId)
   return {
     flowStart: stored?.flowStart[partition] ?? 0,
     // Without a stored start, no record is known to be from the present ledger.

@@ -10,9 +10,9 @@ import type { ControlLog } from "../flow/control/controlLog.ts"
 import type { Leadership } from "../flow/control/leader.ts"
 import type { ControlRecord } from "../flow/control/recordKind.ts"
 import type { FlowState } from "../flow/status/flowState.ts"
-import { SourceEndRecord } from "./controlRecords.ts"
 import type { ProgressTracker } from "./lag.ts"
 import { type LagMetrics, watchLag } from "./lagWatch.ts"
+import { planSourceEnds, readKnownEnds } from "../flow/state/knownEnds.ts"
 
 const POLL_MS = 1_000
 /** Three intervals of `watchLag`. */
@@ -64,7 +64,7 @@ const toEndRecord = (state: FlowState, topic: string, { atMs, ends }: Sample): C
     return [end, lag === null ? null : lag + held] as const
   })
   const transactions = partitionNames(topic, ends.length).flatMap((name) => state.heldTransactions.get(name) ?? [])
-  return SourceEndRecord.make([topic], { atMs, partitions, ...transactions.length > 0 && { transactions } })
+  return planSourceEnds(topic, { atMs, partitions, ...transactions.length > 0 && { transactions } })
 }
 
 /** `watchLag`, which also stores what it last saw. */
@@ -90,7 +90,7 @@ export const watchAndStoreLag = (
 
   const store = Effect.gen(function*() {
     const now = yield* Clock.currentTimeMillis
-    const storedAtMs = new Map(SourceEndRecord.list(controlLog.cached()).map(([[topic], { atMs }]) => [topic, atMs]))
+    const { ofSource } = readKnownEnds(controlLog.cached())
     const { commands } = follower
     const changes: Array<ControlRecord> = []
     for (const [topic, sample] of samples) {
@@ -98,10 +98,10 @@ export const watchAndStoreLag = (
         isLeader: leadership.leads(),
         isMirroring: commands.may("records", topic),
         isStale: now - sample.atMs > STALE_MS,
-        stored: compareStored(storedAtMs.get(topic), sample)
+        stored: compareStored(ofSource(topic)?.atMs, sample)
       })
       if (decision === "write") changes.push(toEndRecord(state, topic, sample))
-      if (decision === "delete") changes.push(SourceEndRecord.tombstone([topic]))
+      if (decision === "delete") changes.push(planSourceEnds(topic, null))
     }
     yield* controlLog.write(changes)
   }).pipe(

@@ -1,7 +1,7 @@
 /**
  * Determines which offsets are not done, for a flow in share mode that has no ledger. A broker counts a delivery when it
  * acquires the record, even if the response never reaches a lane, and so can archive a record that no process has seen. An offset
- * that the group has passed therefore counts as done only if it is checked (checkedOffsets.ts), or some evidence lists it.
+ * that the group has passed therefore counts as done only if it is checked (flow/state/repair.ts), or some evidence lists it.
  *
  * The evidence is the offset map, which a lane writes before it acknowledges, or with KIP-1289 in the same transaction. What earlier
  * releases have stored in its place counts too (storedAsDone.ts). If the map is deleted, repair duplicates the records after the
@@ -18,7 +18,6 @@ import { type ShareStartOffset, shareStartOffsets } from "../kafka/admin/groupOf
 import type { WireError } from "../kafka/wire/errors.ts"
 import { type PartitionById, partitionNameOf, type SourcePartition } from "../kafka/wire/partitionName.ts"
 import { nowMs } from "../kafka/wire/retry.ts"
-import { readRedelivered } from "./redeliveries.ts"
 import type { Delivery } from "../mirror/sources/delivery.ts"
 import { isRepair } from "../mirror/sources/fetchHole.ts"
 import { SkipToStartRecord } from "../flow/state/topicRecords.ts"
@@ -34,12 +33,20 @@ import {
   union
 } from "../util/offsetRanges.ts"
 import { countPartitions, type FlowGroup, readPassedPartitions } from "./groupState.ts"
-import { readPeriods } from "../offsets/periods.ts"
-import { findGeneration, isChecking, planStartOfCheck } from "./checkedOffsets.ts"
-import { RedeliveredRecord, UnreadOffsetsRecord, CheckedOffsetsRecord } from "./controlRecords.ts"
 import { applyReplays, readGenerations } from "../offsets/generations.ts"
 import type { OffsetMapReader } from "../offsets/offsetsTopic.ts"
 import { readProcessed } from "./storedAsDone.ts"
+import {
+  findCheckedOffsets,
+  findGeneration,
+  findReportedEnd,
+  isChecking,
+  planCheckedOffsets,
+  planEndOfRedeliveries,
+  planStartOfCheck,
+  readRedelivered
+} from "../flow/state/repair.ts"
+import { readPeriods } from "../flow/state/periods.ts"
 
 /** Past every offset. */
 const END_OF_LOG = Number.MAX_SAFE_INTEGER
@@ -136,11 +143,8 @@ export class RepairBacklog {
     const now = yield* nowMs
     const intervalMs = Math.max(MIN_STORE_INTERVAL_MS, countPartitions(this.#group) * STORE_INTERVAL_MS_PER_PARTITION)
     const isDue = now - this.#storedAtMs >= intervalMs
-    const mirrored = RedeliveredRecord.list(controlLog.cached()).filter(([[topicId, partition, first, last]]) =>
-      firstUncovered(this.#doneIn({ topicId, partition: Number(partition) }), Number(first)) > Number(last)
-    )
     yield* controlLog.write([
-      ...mirrored.map(([key]) => RedeliveredRecord.tombstone(key)),
+      ...planEndOfRedeliveries(controlLog.cached(), (at) => this.#doneIn(at)),
       ...isDue ? this.#planChecked() : []
     ])
     if (isDue) this.#storedAtMs = now
@@ -180,13 +184,13 @@ export class RepairBacklog {
       const partitions = listSourcePartitions(topic)
       const offsets = partitions.map((at) => {
         const done = this.#doneIn(at)
-        const reported = UnreadOffsetsRecord.get(records, [at.topicId, String(at.partition)]) ?? 0
+        const reported = findReportedEnd(records, at)
         // The reported offsets may be from before a replay.
         const from = Math.max(this.#findChecked(at, done), findReplay(records, at) === null ? reported : 0)
         return from >= END_OF_LOG ? null : firstUncovered(done, from)
       })
       const generations = partitions.map((at) => findGeneration(records, at))
-      const record = CheckedOffsetsRecord.make([groupId, topic.sourceId], { offsets, generations })
+      const record = planCheckedOffsets(groupId, topic.sourceId, { offsets, generations })
       const isUnusable = offsets.includes(null) || partitions.some((at) => this.#awaitsRestart(at))
       return isUnusable || records.get(record[0]) === record[1] ? [] : [record]
     })
@@ -204,7 +208,7 @@ export class RepairBacklog {
     const { partition, topicId } = at
     const records = controlLog.cached()
     const replay = findReplay(records, at)
-    const stored = CheckedOffsetsRecord.get(records, [groupId, topicId])
+    const stored = findCheckedOffsets(records, groupId, topicId)
     const checked = stored?.offsets[partition] ?? null
     // If nothing shows where the flow began, END_OF_LOG leaves repair nothing to do.
     const first = firstOffset(at) ?? checked ?? done[0]?.first ?? END_OF_LOG

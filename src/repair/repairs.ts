@@ -23,7 +23,6 @@ import { FORGET_MS } from "../kafka/wire/client/throttle.ts"
 import { FetchSizeOnTimeout } from "../kafka/wire/client/fetchSize.ts"
 import { findReplay, mirroredBefore } from "../flow/state/replays.ts"
 import type { ControlLog } from "../flow/control/controlLog.ts"
-import { UnreadOffsetsRecord } from "./controlRecords.ts"
 import type { CopyUnit } from "../mirror/copy/copyUnit.ts"
 import type { Delivery, Ordering, AckSummary, OffsetAck, Source } from "../mirror/sources/delivery.ts"
 import type { LaneEvents } from "../mirror/laneEvents.ts"
@@ -31,6 +30,7 @@ import { fetchHole, isOverdue, isRepair } from "../mirror/sources/fetchHole.ts"
 import type { OnProblems } from "../flow/control/tasks.ts"
 import { findHoles } from "./holes.ts"
 import type { Log } from "../util/log.ts"
+import { findReportedEnd, planReportedEnd } from "../flow/state/repair.ts"
 
 /** The current state of a source partition in the share group and in the log. */
 export interface RepairPartitionState extends SourcePartition {
@@ -240,11 +240,10 @@ export class Repairs {
    */
   #reportGone(at: SourcePartition, logStart: number, gone: RangeSet): Effect.Effect<void, WireError> {
     const { cluster, controlLog, log, reportGone } = this.#options
-    const key = [at.topicId, String(at.partition)] as const
-    const unreported = subtract(gone, between(0, UnreadOffsetsRecord.get(controlLog.cached(), key) ?? 0))
+    const unreported = subtract(gone, between(0, findReportedEnd(controlLog.cached(), at)))
     const last = unreported.at(-1)?.last
     if (last === undefined) return Effect.void
-    const store = controlLog.write([UnreadOffsetsRecord.make(key, last + 1)])
+    const store = controlLog.write([planReportedEnd(at, last + 1)])
     if (reportGone !== undefined) return Effect.andThen(reportGone(at, { missing: unreported, logStart }), store)
     const warn = () =>
       log(

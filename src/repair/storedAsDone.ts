@@ -2,12 +2,21 @@
  * Reads which offsets the control topic shows as done, in share mode without the ledger: the checked offsets, and those that a
  * process without the offset map has stored. Only releases up to 0.11.0 ran that way. Pure.
  */
-import type { ControlRecord, ControlRecords } from "../flow/control/recordKind.ts"
+import { Schema } from "effect"
+import { type ControlRecord, type ControlRecords, defineKind, withTopic } from "../flow/control/recordKind.ts"
 import type { PartitionById } from "../kafka/wire/partitionName.ts"
 import { between, EMPTY, intersect, type RangeSet, subtract, union } from "../util/offsetRanges.ts"
-import { readChecked } from "./checkedOffsets.ts"
-import { ProcessedRecord } from "./controlRecords.ts"
 import { type GenerationOf, readGenerations } from "../offsets/generations.ts"
+import { readChecked } from "../flow/state/repair.ts"
+import { json, Ranges, TwoParts } from "../flow/control/fields.ts"
+
+/** [source topic id, writer id]: the unchecked done offsets of a process without the offset map, which releases up to 0.11.0 wrote. */
+export const ProcessedRecord = defineKind(
+  "processed",
+  TwoParts,
+  json(Schema.Array(Schema.Struct({ partition: Schema.Number, generation: Schema.Number, ranges: Ranges }))),
+  withTopic("source topic id", 0)
+)
 
 const keyOf = ({ partition, topicId }: PartitionById): string => `${topicId}/${partition}`
 

@@ -8,13 +8,17 @@ import { pluralize } from "../util/plural.ts"
 import { ABANDON_AFTER_MS } from "../catchUp/awaitTopics.ts"
 import type { ControlLog } from "../flow/control/controlLog.ts"
 import type { Leadership } from "../flow/control/leader.ts"
-import { SchemaFailureRecord } from "./controlRecords.ts"
 import { type ControlTask, runTasks, toTaskOwner, type TaskPorts } from "../flow/control/tasks.ts"
 import type { InterceptCopy } from "../mirror/laneContext.ts"
 import type { SchemasUnavailable } from "./copier.ts"
 import { type CopierOptions, makeCopier, openContext } from "./open.ts"
 import { POLL_GAP_MS, SchemaSync, type SyncResult } from "./sync.ts"
 import { makeTranslator } from "./translator.ts"
+import { OnePart, Text } from "../flow/control/fields.ts"
+import { defineKind, withTopic } from "../flow/control/recordKind.ts"
+
+/** [source topic]: why the leader could not copy its schemas with `preserve-ids`. No process writes the topic meanwhile. */
+export const SchemaFailureRecord = defineKind("schema-failure", OnePart, Text, withTopic("source topic", 0))
 
 export interface FlowSchemas {
   /** Undefined for preserve-ids. */

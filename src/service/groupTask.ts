@@ -11,7 +11,6 @@ import { reportGroups } from "../sync/groupMessages.ts"
 import type { GroupOffset } from "../sync/groupOffset.ts"
 import { makeGroupPass, type RunGroupPass } from "../sync/groupPass.ts"
 import { makeOffsetRenewal, type RenewalScope } from "../sync/offsetRenewal.ts"
-import { LocalGroupRecord } from "../sync/controlRecords.ts"
 import { UnchangedOffsets } from "../sync/unchangedOffsets.ts"
 import type { TranslatedFlow } from "./flowTranslator.ts"
 import { type GroupSyncOptions, syncGroups } from "../sync/groupSync.ts"
@@ -21,6 +20,7 @@ import type { ControlTask } from "../flow/control/tasks.ts"
 import { yieldAfterSlice } from "../util/timeSlices.ts"
 import { watchMirrors } from "../sync/internalGroups.ts"
 import { nowMs } from "../kafka/wire/retry.ts"
+import { readStoredGroups } from "../flow/state/groups.ts"
 
 export interface GroupTaskOptions
   extends TranslatedFlow, Pick<GroupSyncOptions, "findIntact" | "synced" | "translator">
@@ -119,8 +119,8 @@ const watchSourceGroups = (options: GroupTaskOptions) => {
   /** A group that the source has deleted may expire. A leader that has never reached the source renews all selected groups. */
   const makeRenewalFilter = (): RenewalScope["isSynced"] => {
     const onSource = last && new Set(last.snapshot.groups.map(({ id }) => id))
-    const records = options.controlLog.cached()
-    return ({ id }) => (onSource?.has(id) ?? matches(id)) && LocalGroupRecord.get(records, [id]) === undefined
+    const { findLocalVerdict } = readStoredGroups(options.controlLog.cached())
+    return ({ id }) => (onSource?.has(id) ?? matches(id)) && findLocalVerdict(id) === undefined
   }
   return { listOfMirrors, makeRenewalFilter, matches, refreshIfDue }
 }

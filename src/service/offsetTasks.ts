@@ -47,8 +47,8 @@ import { readAwaitingRepair } from "../start/newMap.ts"
 import { type BindingName, BindingStopped } from "../txn/binding.ts"
 import { subtract } from "../util/offsetRanges.ts"
 import { openIdentityMap } from "../equal/equalFlow.ts"
-import { EarlierRunsRecord } from "../offsets/controlRecords.ts"
 import { readEarlierCopies } from "../offsets/earlierCopies.ts"
+import { planEndOfHandOver } from "../flow/state/earlierMirror.ts"
 
 export interface FlowOffsetsOptions
   extends TranslatedFlow, Pick<GroupTaskOptions, "follower" | "onGroups" | "ownGroups">
@@ -149,7 +149,7 @@ const openMap = (
       // A test write. If only a lane learned that the map rejects records, it would write its copies again at every restart.
       yield* topic.append([{ clusterId: clusters.sourceId, sources: [] }])
     }
-    const handedOver = EarlierRunsRecord.list(options.recordsAtStart).map(([key]) => EarlierRunsRecord.tombstone(key))
+    const handedOver = planEndOfHandOver(options.recordsAtStart)
     if (handedOver.length > 0) yield* options.controlLog.write(handedOver)
     yield* endUnmapped
     return { kind: "open", topic } as const

@@ -7,17 +7,21 @@
  * - Every start reads the whole control topic, so the larger a report is, the less often it is written.
  */
 import { Clock, Effect, type Scope } from "effect"
-import { LocationsRecord } from "../failover/readiness/verdictRecords.ts"
 import type { PolledControlLog } from "../flow/control/controlLog.ts"
 import type { Leadership } from "../flow/control/leader.ts"
 import type { FlowProcess } from "../flow/control/otherProcesses.ts"
-import type { ControlRecord } from "../flow/control/recordKind.ts"
+import { type ControlRecord, defineKind, untilDeleted } from "../flow/control/recordKind.ts"
 import { type FlowPeers, type ProcessAddress, UNKNOWN_PEERS } from "../flow/status/peers.ts"
 import { listGroups } from "../flow/status/statusDocument.ts"
 import { nowMs } from "../kafka/wire/retry.ts"
 import type { FlowHandle } from "./flowHandle.ts"
-import { type ProcessReport, ProcessReportRecord } from "./summary/controlRecords.ts"
 import { isNotable, listReportedProblems, makeReport, NOTABLE_REREADS, outlineReport } from "./summary/processReport.ts"
+import { ProcessReport } from "./summary/reportFormat.ts"
+import { readStoredVerdict } from "../flow/state/verdict.ts"
+import { json, OnePart } from "../flow/control/fields.ts"
+
+/** [process id]: it exists only while the process has something to report, and counts only while that is in the leader election group. */
+export const ProcessReportRecord = defineKind("process-report", OnePart, json(ProcessReport), untilDeleted("process"))
 
 const TICK_MS = 1_000
 /** The average rates of writing, for a report that is about something new and for one that only has other counts or messages. */
@@ -52,7 +56,7 @@ const makeLastingFilter = (periodMs: number) => {
 const readPeers = (parts: ProcessReportParts, monotonicMs: number): FlowPeers => {
   const { address, controlLog, flow, leadership, listOthers } = parts
   const records = controlLog.cached()
-  const located = flow.offsets.syncGroups ? LocationsRecord.get(records, [])?.groups ?? [] : []
+  const located = flow.offsets.syncGroups ? readStoredVerdict(records).readLocations().groups : []
   const groupNames = located.filter(({ moved }) => !moved).map(({ group }) => group)
   const others = monotonicMs - controlLog.readAtMs() > UNREAD_MS ? null : listOthers()
   if (others === null) return { ...UNKNOWN_PEERS, groupNames }

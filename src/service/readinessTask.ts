@@ -18,10 +18,10 @@ import { type ReadingProcess, STALLED_PARTITION_MS } from "../failover/readiness
 import type { PartitionState } from "../flow/status/flowState.ts"
 import { toClassicClientId } from "../kafka/admin/removeMember.ts"
 import { listSubscriptions, type MemberSubscription } from "../kafka/group/subscriptions.ts"
-import { RunningLanesRecord } from "./takeOver.ts"
 import { failAfter } from "../util/timeout.ts"
 import { toDoneLookup } from "../gaps/doneLookup.ts"
 import { Unavailable } from "../flow/errors.ts"
+import { listRunningLanes } from "./takeOver.ts"
 
 const TIMEOUT_MS = 60_000
 const READERS_INTERVAL_MS = 10_000
@@ -91,8 +91,8 @@ const watchReaders = Effect.gen(function*() {
   const toProcess = ({ clientId, host, memberId }: MemberSubscription): ReadingProcess => {
     const isSame = ({ memberId: id }: { readonly memberId: string }): boolean =>
       id === memberId || toClassicClientId(id) === clientId
-    const found = RunningLanesRecord.list(controlLog.cached()).find(([, { members }]) => members.some(isSame))
-    return { instance: found?.[1].instance ?? null, host }
+    const found = listRunningLanes(controlLog.cached()).find(({ members }) => members.some(isSame))
+    return { instance: found?.instance ?? null, host }
   }
   const isStalling = ({ advancedAtMs, polledAtMs }: PartitionState): boolean =>
     (polledAtMs ?? 0) - (advancedAtMs ?? Infinity) > STALLED_PARTITION_MS / 2

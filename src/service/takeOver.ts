@@ -27,7 +27,7 @@ import type { PolledControlLog } from "../flow/control/controlLog.ts"
 import { json, OnePart, Text } from "../flow/control/fields.ts"
 import type { Election } from "../flow/control/leader.ts"
 import { listProcesses } from "../flow/control/otherProcesses.ts"
-import { defineKind, untilDeleted } from "../flow/control/recordKind.ts"
+import { type ControlRecords, defineKind, untilDeleted } from "../flow/control/recordKind.ts"
 
 const RunningLanes = Schema.Struct({
   instance: Text,
@@ -42,6 +42,9 @@ type RunningLanes = typeof RunningLanes.Type
 
 /** [process id]: the lanes that the process runs. */
 export const RunningLanesRecord = defineKind("lanes", OnePart, json(RunningLanes), untilDeleted("process"))
+
+export const listRunningLanes = (records: ControlRecords): ReadonlyArray<RunningLanes> =>
+  RunningLanesRecord.list(records).map(([, lanes]) => lanes)
 
 /** The grace period of a process that was only slow doubles between these bounds. At the maximum, Kafka's timeouts come first. */
 const MIN_SLOW_GRACE_MS = 6_000

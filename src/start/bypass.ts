@@ -21,13 +21,12 @@ import type { WireError } from "../kafka/wire/errors.ts"
 import { firstUncovered, subtract } from "../util/offsetRanges.ts"
 import { partitionNameOf } from "../kafka/wire/partitionName.ts"
 import { findHoles } from "../repair/holes.ts"
-import { toRedeliveredRecords } from "../repair/redeliveries.ts"
-import { planStartOfCheck } from "../repair/checkedOffsets.ts"
 import { isLedgerUnused } from "./checkLedger.ts"
 import { toUpperBound, readPassedPartitions, type FlowGroup, type PassedPartition } from "../repair/groupState.ts"
 import { followLedger } from "../txn/ledger/readLedger.ts"
 import { beginUnorderedPeriod } from "./unorderedPeriods.ts"
 import { pollForResult } from "../kafka/wire/poll.ts"
+import { planStartOfCheck, toRedeliveredRecords } from "../flow/state/repair.ts"
 
 interface BypassOptions extends FlowGroup {
   /** The source cluster's id. */

@@ -38,10 +38,10 @@ import { makeTopicStartAt, pinShareGroupToStarts } from "./group/stored.ts"
 import { partitionNameOf, type SourcePartition } from "../kafka/wire/partitionName.ts"
 import type { LedgerGroup } from "../repair/groupState.ts"
 import type { OffsetsTopic } from "../offsets/offsetsTopic.ts"
-import { isChecking, planEndOfCheck, planStartOfCheck } from "../repair/checkedOffsets.ts"
 import { planEvidenceRemovals } from "../repair/storedAsDone.ts"
 import { RepairBacklog } from "../repair/backlog.ts"
 import { watchLedger } from "./ledgerWatch.ts"
+import { isChecking, planEndOfCheck, planStartOfCheck } from "../flow/state/repair.ts"
 
 export interface LedgerLifecycleOptions {
   readonly reportDeleted: NonNullable<Ordering["reportDeleted"]>

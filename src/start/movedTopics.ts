@@ -27,8 +27,7 @@ import { between } from "../util/offsetRanges.ts"
 import { listTopics } from "../util/plural.ts"
 import { readEarlierCopies } from "../offsets/earlierCopies.ts"
 import { offsetsTopicName, openOffsetsTopic } from "../offsets/offsetsTopic.ts"
-import { isChecking, planStartOfCheck } from "../repair/checkedOffsets.ts"
-import { CheckedOffsetsRecord } from "../repair/controlRecords.ts"
+import { findCheckedOffsets, isChecking, planStartOfCheck } from "../flow/state/repair.ts"
 
 interface AdoptingFlow extends Pick<ConnectedFlow, "clusters" | "controlLog" | "flow"> {
   readonly usesLedger: boolean
@@ -79,9 +78,7 @@ const adoptInLedger = Effect.fnUntraced(
 const adoptAsChecked = ({ controlLog, flow: { groupId } }: AdoptingFlow, topics: Topics, positionOf: PositionOf) => {
   const records = controlLog.cached()
   if (!isChecking(records, groupId)) return Effect.void
-  const unchecked = topics.filter(({ sourceId }) =>
-    CheckedOffsetsRecord.get(records, [groupId, sourceId]) === undefined
-  )
+  const unchecked = topics.filter(({ sourceId }) => findCheckedOffsets(records, groupId, sourceId) === undefined)
   const starts = unchecked.flatMap(listSourcePartitions).map((at) => ({ ...at, offset: positionOf(at) }))
   return controlLog.write(planStartOfCheck(records, groupId, starts))
 }

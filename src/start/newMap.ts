@@ -10,15 +10,14 @@ import type { FlowClusters } from "../flow/connect.ts"
 import type { ResolvedFlow } from "../config/types.ts"
 import type { SourcePartition } from "../kafka/wire/partitionName.ts"
 import { findHoles } from "../repair/holes.ts"
-import { readRedelivered } from "../repair/redeliveries.ts"
 import { ledgerViewOf } from "../txn/ledger/positions.ts"
 import { readFlowLedger } from "../txn/ledger/readLedger.ts"
 import { EMPTY, type RangeSet, rangeSet, subtract, union } from "../util/offsetRanges.ts"
-import { isChecking } from "../repair/checkedOffsets.ts"
 import { readStoredAsDone } from "../repair/storedAsDone.ts"
 import { OperationFailed, type WireError } from "../kafka/wire/errors.ts"
 import { ledgerTopicName } from "../txn/ledger/ledgerTopic.ts"
 import { findLedger } from "./bypass.ts"
+import { isChecking, readRedelivered } from "../flow/state/repair.ts"
 
 /** Returns those of the offsets that the group has passed which repair may yet have to mirror. */
 type SelectAwaitingRepair = (at: SourcePartition, passed: RangeSet) => RangeSet

@@ -20,10 +20,10 @@ import { pluralize } from "../util/plural.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { assertGroupKnown, storeFirstGroup } from "./knownGroups.ts"
 import { readPassedPartitions, readMemberIds, type PassedPartition, type LedgerGroup } from "../repair/groupState.ts"
-import { readRedelivered } from "../repair/redeliveries.ts"
 import { START_OVER } from "../flow/errors.ts"
 import { pinGroupToLedger } from "./group/latest.ts"
 import type { Adopt } from "./group/startAt.ts"
+import { readRedelivered } from "../flow/state/repair.ts"
 
 export interface PreparedLedger {
   /** True if all processes use the ledger. If the last process without it has stopped, this also ends the bypass period. */
@@ -72,7 +72,7 @@ const readOffsetsToAdopt = Effect.fnUntraced(function*(options: LedgerGroup) {
   if (options.mode === "consumer" || passed.length === 0) return passed
   const listRedelivered = readRedelivered(yield* options.controlLog.read)
   const listBacklog = yield* options.readBacklog ?? Effect.succeed(null)
-  // Without a backlog, the only known holes are those that the control topic lists (repair/redeliveries.ts).
+  // Without a backlog, the only known holes are those that the control topic lists (flow/state/repair.ts).
   return passed.map((at) => ({
     ...at,
     ranges: subtract(at.ranges, listBacklog?.(at) ?? rangeSet(listRedelivered(at)))

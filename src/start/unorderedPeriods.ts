@@ -10,10 +10,9 @@ import type { BindingName } from "../txn/binding.ts"
 import type { SharedLedger } from "../txn/ledger/sharedLedger.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { partitionNames } from "../kafka/wire/partitionName.ts"
-import { UnorderedEndRecord, UnorderedPeriodRecord } from "../offsets/controlRecords.ts"
-import { readPeriods } from "../offsets/periods.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import type { FlowGroup } from "../repair/groupState.ts"
+import { findUnorderedPeriod, planUnorderedEnd, planUnorderedPeriod, readPeriods } from "../flow/state/periods.ts"
 
 type Process = FlowGroup & { readonly binding: BindingName }
 
@@ -21,12 +20,12 @@ export const isUnordered = ({ binding, mode }: Process): boolean => binding === 
 
 /** Call before the first record, and after each AWAY entry: the ledger's processes end the period if they see no bypass. */
 export const beginUnorderedPeriod = (process: Process): Effect.Effect<void, WireError> =>
-  isUnordered(process) ? process.controlLog.write([UnorderedPeriodRecord.make([], randomUUID())]) : Effect.void
+  isUnordered(process) ? process.controlLog.write([planUnorderedPeriod(randomUUID())]) : Effect.void
 
 /** Ends the period for each selected topic whose end offsets the source reports, unless a process bypasses the ledger. */
 export const endUnorderedPeriod = Effect.fnUntraced(function*(process: Process, ledger: SharedLedger | null) {
   const records = process.controlLog.cached()
-  const period = UnorderedPeriodRecord.get(records, [])
+  const period = findUnorderedPeriod(records)
   if (period === undefined || isUnordered(process)) return
   // A topic's partitions end the period together, so the first one shows whether it still has no end.
   const isOpen = (topic: MirroredTopic): boolean => readPeriods(records, topic)(0).unordered === Infinity
@@ -37,6 +36,6 @@ export const endUnorderedPeriod = Effect.fnUntraced(function*(process: Process, 
   const { found } = yield* listReachableHighWatermarks(process.source, open)
   yield* process.controlLog.write(open.flatMap(({ partitions, source, sourceId }) => {
     const offsets = partitionNames(source, partitions).flatMap((at) => found.get(at) ?? [])
-    return offsets.length < partitions ? [] : [UnorderedEndRecord.make([source, sourceId], { period, offsets })]
+    return offsets.length < partitions ? [] : [planUnorderedEnd({ source, sourceId }, period, offsets)]
   }))
 })

@@ -4,11 +4,11 @@
  * nothing. Pure.
  */
 import { partitionName } from "../kafka/wire/partitionName.ts"
-import { AheadGroupRecord } from "./controlRecords.ts"
 import type { ControlRecord, ControlRecords } from "../flow/control/recordKind.ts"
 import { findRuns, listOriginals, type ResumeRequest } from "../offsets/bounds.ts"
 import type { TranslationSnapshot } from "../offsets/snapshot.ts"
 import type { GroupOffset } from "./groupOffset.ts"
+import { planAhead, readStoredGroups } from "../flow/state/groups.ts"
 
 /** Whether the offset map has an unread record that precedes the target offset `current`, wherever in its range that record is. */
 export const hasUnreadBefore = (snapshot: TranslationSnapshot, request: ResumeRequest, current: number): boolean =>
@@ -16,29 +16,28 @@ export const hasUnreadBefore = (snapshot: TranslationSnapshot, request: ResumeRe
     .flatMap((runs) => runs?.listFrom(request.position) ?? [])
     .some(({ high, loose, target }) => (loose ? high : target) < current)
 
-const toKey = ({ group, topic }: GroupOffset) => [group, topic] as const
+const toKey = ({ group, topic }: GroupOffset): string => JSON.stringify([group, topic])
 
 /** A stored offset stays while the group reads on: an early one skips nothing, and the control topic does not grow. */
 export const planAheadRecords = (
   records: ControlRecords,
   rows: ReadonlyArray<GroupOffset>
 ): ReadonlyArray<ControlRecord> => {
+  const stored = readStoredGroups(records)
   const groups = new Set([
-    ...AheadGroupRecord.list(records).map(([[group]]) => group),
+    ...stored.listAhead().map(({ group }) => group),
     ...rows.flatMap(({ ahead, group }) => ahead === null ? [] : [group])
   ])
-  const byTopic = Map.groupBy(rows.filter(({ group }) => groups.has(group)), (row) => JSON.stringify(toKey(row)))
+  const byTopic = Map.groupBy(rows.filter(({ group }) => groups.has(group)), toKey)
   return [...byTopic.values()].flatMap((ofTopic): ReadonlyArray<ControlRecord> => {
     const [first] = ofTopic
     if (first === undefined || ofTopic.some(({ state }) => state === "failed")) return []
-    const stored = AheadGroupRecord.get(records, toKey(first))
-    const earlier = new Map(stored)
+    const { group, topic } = first
+    const earlier = new Map(stored.findAhead(group, topic))
     const offsets = ofTopic.filter(({ ahead }) => ahead !== null).map((row) => {
       const name = partitionName(row.targetTopic, row.targetPartition)
       return [name, Math.min(row.targetPosition ?? 0, earlier.get(name) ?? Infinity)] as const
     })
-    if (offsets.length === 0) return stored === undefined ? [] : [AheadGroupRecord.tombstone(toKey(first))]
-    const [key, value] = AheadGroupRecord.make(toKey(first), offsets)
-    return records.get(key) === value ? [] : [[key, value]]
+    return planAhead(records, { group, topic, offsets })
   })
 }

@@ -2,8 +2,25 @@
  * Remembers that something other than the mirror may have changed a copy, until a full comparison has found the copy equal. A
  * change and its comparison have a record each, so that a comparison cannot clear a change that was stored while it ran. Pure.
  */
-import type { ControlRecord, ControlRecords } from "../flow/control/recordKind.ts"
-import { ChangedCopyRecord, ComparedCopyRecord } from "./controlRecords.ts"
+import { Schema } from "effect"
+import { type ControlRecord, type ControlRecords, defineKind, withTopic } from "../flow/control/recordKind.ts"
+import { json, Text, TwoParts } from "../flow/control/fields.ts"
+
+/** [source topic, cause]: when something other than the mirror last may have changed its copy. */
+export const ChangedCopyRecord = defineKind(
+  "copy-changed",
+  TwoParts,
+  json(Schema.Struct({ atMs: Schema.Number, configs: Schema.Array(Text) })),
+  withTopic("source topic", 0)
+)
+
+/** [source topic, cause]: the `atMs` of the change after which a full comparison has found the copy equal. */
+export const ComparedCopyRecord = defineKind(
+  "copy-compared",
+  TwoParts,
+  json(Schema.Number),
+  withTopic("source topic", 0)
+)
 
 export interface CopyChange {
   /** The source topic. */

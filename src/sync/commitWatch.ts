@@ -9,8 +9,7 @@
 import { Effect, Random } from "effect"
 import type { ControlRecord, ControlRecords } from "../flow/control/recordKind.ts"
 import type { TopicPartition } from "../kafka/wire/partitionName.ts"
-import { SyncedOffsetsRecord } from "../offsets/controlRecords.ts"
-import { GroupCommitterRecord } from "./controlRecords.ts"
+import { type Committer, planCommitter, readStoredGroups } from "../flow/state/groups.ts"
 
 /** A commit without a response may still arrive. This many of them are remembered for each partition. */
 const MAX_UNCONFIRMED = 16
@@ -49,7 +48,7 @@ export class CommitWatch {
   #name: string | null = null
   #term = 0
   /** What was stored when the term began. */
-  #predecessor: ReturnType<typeof GroupCommitterRecord.get>
+  #predecessor: Committer | undefined
   #isFirstPass = false
 
   constructor(store: WatchedStore) {
@@ -57,7 +56,7 @@ export class CommitWatch {
   }
 
   #readStored() {
-    return GroupCommitterRecord.get(this.#store.cached(), [])
+    return readStoredGroups(this.#store.cached()).findCommitter()
   }
 
   get #isInTerm(): boolean {
@@ -73,7 +72,7 @@ export class CommitWatch {
       this.#predecessor = this.#readStored()
       this.#name = (yield* Random.nextIntBetween(36 ** 9, 36 ** 10)).toString(36)
       this.#term++
-      yield* this.#store.write([GroupCommitterRecord.make([], { name: this.#name })])
+      yield* this.#store.write([planCommitter({ name: this.#name })])
     })
   }
 
@@ -119,12 +118,12 @@ export class CommitWatch {
   close(): Effect.Effect<void> {
     return Effect.suspend(() => {
       if (!this.#isInTerm) return Effect.void
-      const stored = Map.groupBy(SyncedOffsetsRecord.list(this.#store.cached()), ([[group]]) => group)
+      const stored = Map.groupBy(readStoredGroups(this.#store.cached()).listSynced(), ({ group }) => group)
       const isComplete = (group: string): boolean => {
         const known = this.#known.get(group) ?? new Map<string, KnownOffset>()
         const synced = new Map(
-          stored.get(group)?.flatMap(([[, topic], offsets]) =>
-            offsets.map(([partition, , offset]) => [toKey({ topic, partition }), offset] as const)
+          stored.get(group)?.flatMap(({ offsets, target: topic }) =>
+            offsets.map(({ partition, targetOffset }) => [toKey({ topic, partition }), targetOffset] as const)
           )
         )
         return synced.keys().every((key) => known.has(key)) &&
@@ -134,7 +133,7 @@ export class CommitWatch {
       }
       const incomplete = [...new Set([...stored.keys(), ...this.#known.keys()])].filter((group) => !isComplete(group))
       if (incomplete.length > MAX_INCOMPLETE_GROUPS) return Effect.void
-      return Effect.asVoid(this.#store.write([GroupCommitterRecord.make([], { incomplete })]))
+      return Effect.asVoid(this.#store.write([planCommitter({ incomplete })]))
     })
   }
 }

@@ -39,7 +39,7 @@ import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { makePermission } from "../topics/permission.ts"
 import { compareOffset, type PassContext } from "./compareOffsets.ts"
 import type { TargetGroup } from "./laterOffsets.ts"
-import { type ComparedGroup, makeLocalGroupCheck, markLocal, planAcceptance } from "./localGroups.ts"
+import { type ComparedGroup, makeLocalGroupCheck, markLocal } from "./localGroups.ts"
 import { type PlannedOffset, translateGroup } from "./translateGroup.ts"
 import {
   type CommitFailure,
@@ -69,6 +69,7 @@ import type { UnchangedOffsets } from "./unchangedOffsets.ts"
 import type { FindIntactLogs } from "../truncation/intactLogs.ts"
 import type { GroupListing } from "../kafka/admin/groups.ts"
 import { findUncheckedLogs } from "./uncheckedLogs.ts"
+import { planAcceptance } from "../flow/state/groups.ts"
 
 export interface GroupSyncOptions extends GroupSelection {
   readonly target: Cluster

@@ -7,12 +7,12 @@ import { SourceTopicRecord } from "../flow/control/controlRecords.ts"
 import type { ControlRecord } from "../flow/control/recordKind.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { isTopicId } from "../kafka/wire/topicId.ts"
-import { SyncedOffsetsRecord } from "../offsets/controlRecords.ts"
 import type { ConnectedFlow } from "../topics/connectedFlow.ts"
 import { listWriters, readOtherFlows } from "../topics/otherFlows.ts"
 import type { TargetRef } from "../topics/ownership.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { sum } from "../util/sum.ts"
+import { planSynced, readStoredGroups } from "../flow/state/groups.ts"
 
 /** Changes nothing, and sends no request unless a topic is new to the flow and its target topic exists. */
 export const planInheritedOffsets = Effect.fnUntraced(function*(
@@ -31,14 +31,14 @@ export const planInheritedOffsets = Effect.fnUntraced(function*(
   const earlierRoutes = added.flatMap(({ copy, sourceId }) =>
     listWriters(others, copy).filter((route) => route.sourceId === sourceId && !route.isPromoted)
   )
+  const own = readStoredGroups(controlLog.cached())
   const inherited = others.flows.flatMap(({ name, records }) => {
     const targets = new Set(earlierRoutes.filter((route) => route.flow === name).map(({ target }) => target))
-    return SyncedOffsetsRecord.list(records)
-      .filter(([[, target]]) => targets.has(target))
-      .filter(([key]) => SyncedOffsetsRecord.get(controlLog.cached(), key) === undefined)
-      .map(([key, offsets]) => ({ key, offsets, progress: sum(offsets.map(([, , targetOffset]) => targetOffset)) }))
+    return readStoredGroups(records).listSynced()
+      .filter(({ group, target }) => targets.has(target) && own.findSynced(group, target) === undefined)
+      .map((synced) => ({ synced, progress: sum(synced.offsets.map(({ targetOffset }) => targetOffset)) }))
   })
   // Of several earlier flows, the one that has moved a group furthest counts.
   inherited.sort((a, b) => a.progress - b.progress)
-  return [...new Map(inherited.map(({ key, offsets }) => SyncedOffsetsRecord.make(key, offsets)))]
+  return [...new Map(inherited.map(({ synced }) => planSynced(synced)))]
 })

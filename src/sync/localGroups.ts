@@ -22,11 +22,12 @@ import { wasRecreated } from "../kafka/wire/topicId.ts"
 import { findRuns, type ResumeRequest } from "../offsets/bounds.ts"
 import { findSourceStart, toTargetPartition, type TranslationSnapshot } from "../offsets/snapshot.ts"
 import type { PassContext } from "./compareOffsets.ts"
-import { AcceptedOffsetsRecord, EarlierCopiesRecord, LocalGroupRecord } from "./controlRecords.ts"
 import type { GroupOffset } from "./groupOffset.ts"
 import type { PendingGroup } from "./groupPositions.ts"
 import type { SyncedOffsets } from "./syncedOffsets.ts"
 import type { PlannedOffset } from "./translateGroup.ts"
+import { readEarlierMirror } from "../flow/state/earlierMirror.ts"
+import { planLocalVerdict, readStoredGroups } from "../flow/state/groups.ts"
 
 export interface ComparedGroup extends PendingGroup {
   /** The group's offsets on the target, in all topics. */
@@ -39,15 +40,6 @@ export interface LocalGroupContext {
   /** The pass commits offsets, and so may store its verdicts. */
   readonly isCommitting: boolean
 }
-
-/** The records that end a group's verdict, and let group sync move it from these offsets. */
-export const planAcceptance = (
-  group: string,
-  positions: ReadonlyArray<GroupPosition>
-): ReadonlyArray<ControlRecord> => [
-  AcceptedOffsetsRecord.make([group], Object.fromEntries(positions.map((at) => [partitionNameOf(at), at.offset]))),
-  LocalGroupRecord.tombstone([group])
-]
 
 /** A share group's start offset trails the records that it has finished. The end offset precedes its lag, so this is a lower bound. */
 const findProgress = ({ target }: TranslationSnapshot, at: GroupPosition): number => {
@@ -76,7 +68,7 @@ const findFirstCopy = (snapshot: TranslationSnapshot, request: ResumeRequest, cu
 }
 
 const isAmongEarlierCopies = (snapshot: TranslationSnapshot, at: GroupPosition): boolean => {
-  const earlier = EarlierCopiesRecord.get(snapshot.records, [at.topic, String(at.partition)])
+  const earlier = readEarlierMirror(snapshot.records).findCopies(at)
   return earlier !== undefined && at.offset <= earlier.end &&
     !wasRecreated(earlier.targetId, toTargetPartition(snapshot, at).topicId)
 }
@@ -100,7 +92,7 @@ const makeJudge = ({ isCommitting, snapshot, synced }: LocalGroupContext, record
     const { source } = request.topic
     if (at.offset === NOT_STARTED || isSynced(group.id, at)) return false
     if (!may("groups", source) || hasMoved(group.id, source) || snapshot.isTwoWay(source) !== false) return false
-    if (AcceptedOffsetsRecord.get(records, [group.id])?.[partitionNameOf(at)] === at.offset) return false
+    if (readStoredGroups(records).isAccepted(group.id, at)) return false
     if (findProgress(snapshot, at) <= findFirstCopy(snapshot, request, lastCuts.get(at.topic))) return false
     if (isByConsumer(snapshot, at)) return true
     const isExplained = isAmongEarlierCopies(snapshot, at) || passesOnlyDeleted(snapshot, request, at)
@@ -113,7 +105,7 @@ const makeJudge = ({ isCommitting, snapshot, synced }: LocalGroupContext, record
   return {
     /** Whether the group's stored verdict still holds. */
     isKnown: ({ group: { id }, targetPositions }: ComparedGroup): boolean => {
-      const stored = LocalGroupRecord.get(records, [id])
+      const stored = readStoredGroups(records).findLocalVerdict(id)
       if (stored === undefined || stored.cut !== (lastCuts.get(stored.topic)?.version ?? 0)) return false
       const at = targetPositions.get(partitionName(stored.topic, stored.partition))
       return at !== undefined && at.offset !== NOT_STARTED && !isSynced(id, at)
@@ -126,7 +118,7 @@ const makeJudge = ({ isCommitting, snapshot, synced }: LocalGroupContext, record
       })
       if (found === undefined) return null
       const { partition, topic } = found.request.target
-      return LocalGroupRecord.make([one.group.id], { topic, partition, cut: lastCuts.get(topic)?.version ?? 0 })
+      return planLocalVerdict(one.group.id, { topic, partition, cut: lastCuts.get(topic)?.version ?? 0 })
     }
   }
 }
@@ -148,11 +140,11 @@ export const makeLocalGroupCheck = (context: LocalGroupContext) => {
       return verdict === null ? [] : [[one.group.id, verdict] as const]
     }))
     const ended = others.map(({ group }) => group.id)
-      .filter((id) => !verdicts.has(id) && LocalGroupRecord.get(snapshot.records, [id]) !== undefined)
+      .filter((id) => !verdicts.has(id) && readStoredGroups(snapshot.records).findLocalVerdict(id) !== undefined)
     if (isCommitting) {
       yield* synced.write([
         ...verdicts.values(),
-        ...ended.map((id) => LocalGroupRecord.tombstone([id]))
+        ...ended.map((id) => planLocalVerdict(id, null))
       ])
     }
     return new Set([...known.map(({ group }) => group.id), ...verdicts.keys()])

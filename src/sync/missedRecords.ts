@@ -111,7 +111,9 @@ export const judgeMissed = Effect.fnUntraced(function*(
     const onTarget = findOnTarget(request.target.topic)
     // The copy gets a raised retention only at the next sync, which leaves out a paused topic.
     const awaitsSync = isSynced && may("configs", request.topic.source)
-    const atLastSync = awaitsSync ? readSeenRetention(records, [request.target.topic, request.topic.sourceId]) : null
+    const atLastSync = awaitsSync
+      ? readSeenRetention(records, { target: request.target.topic, sourceId: request.topic.sourceId })
+      : null
     return onTarget !== null && [retentionOf(request), atLastSync ?? UNLIMITED]
       .some(({ bytes, ms }) => onTarget.ms >= ms && onTarget.bytes >= bytes)
   }

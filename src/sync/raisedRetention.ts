@@ -11,13 +11,13 @@ import { listReachableHighWatermarks, listReachableStartOffsets, toTopicLogs } f
 import type { Cluster } from "../kafka/wire/cluster.ts"
 import { orIfDenied } from "../kafka/wire/denied.ts"
 import { partitionNames } from "../kafka/wire/partitionName.ts"
-import { RaisedRetentionRecord, SeenRetentionRecord } from "../differences/controlRecords.ts"
 import { boundRaise, type CopyBounds, isInEffect, listNewRaises } from "../differences/raises.ts"
 import { measureReadableBytes } from "../differences/readableBytes.ts"
 import { type Retention, RETENTION_CONFIGS, toRetention, UNLIMITED } from "../differences/retention.ts"
 import { readCopySizes } from "../differences/sizes.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import type { ConfigPlan, ConfigPlanOptions } from "./configPlan.ts"
+import { planRaises, planSeenRetention, readRetentions } from "../flow/state/retentions.ts"
 
 /** Records expire only once they are as old as the retention, so end offsets from a fraction of that time ago cover them. */
 const RENEWALS_PER_RETENTION = 4
@@ -25,15 +25,13 @@ const RENEWALS_PER_RETENTION = 4
 const SIZE_RENEWAL_MS = 600_000
 const MAX_RAISES = 4
 
-const keyOf = ({ sourceId, target }: MirroredTopic) => [target, sourceId] as const
-
 const findRenewalMs = ({ bytes, ms }: Retention): number =>
   Math.min(ms / RENEWALS_PER_RETENTION, bytes === Infinity ? Infinity : SIZE_RENEWAL_MS)
 
 const isDue = (records: ControlRecords, route: MirroredTopic, present: Retention, nowMs: number): boolean => {
-  const seen = SeenRetentionRecord.get(records, keyOf(route))
+  const { seen } = readRetentions(records, route)
   const stored = seen === undefined ? UNLIMITED : toRetention((name) => seen.configs[name])
-  return !isDeepStrictEqual(stored, present) || listNewRaises(records, keyOf(route), present).length > 0 ||
+  return !isDeepStrictEqual(stored, present) || listNewRaises(records, route, present).length > 0 ||
     (seen !== undefined && nowMs - seen.atMs >= findRenewalMs(present))
 }
 
@@ -99,32 +97,25 @@ export const planRetentionRecords = Effect.fnUntraced(function*(
   })
   if (due.length === 0) return []
   const read = (yield* readEndsAndRetentions(source, due))
-    .map((one) => ({ ...one, raises: listNewRaises(records, keyOf(one.route), one.retention) }))
+    .map((one) => ({ ...one, raises: listNewRaises(records, one.route, one.retention) }))
   const copies = yield* readCopyBounds(
     targetAdmin,
     read.flatMap(({ raises, route }) => raises.length > 0 ? [route] : []),
     new Set(read.flatMap(({ raises, route }) => raises.some(({ sizeLimit }) => sizeLimit) ? [route.target] : []))
   )
   return read.flatMap(({ configs, ends, raises, retention, route }): ReadonlyArray<ControlRecord> => {
-    const key = keyOf(route)
-    const seen = SeenRetentionRecord.get(records, key)
+    const { raises: stored, seen } = readRetentions(records, route)
     const isUnchanged = isDeepStrictEqual([seen?.configs, seen?.ends], [configs, ends])
     const renewal = isDeepStrictEqual(retention, UNLIMITED)
-      ? seen === undefined ? [] : [SeenRetentionRecord.tombstone(key)]
+      ? seen === undefined ? [] : [planSeenRetention(route, null)]
       : isUnchanged
       ? []
-      : [SeenRetentionRecord.make(key, { atMs, configs, ends })]
+      : [planSeenRetention(route, { atMs, configs, ends })]
     if (raises.length === 0) return renewal
     const copy = copies.get(route.target)
     if (copy === undefined) return []
-    const all = [
-      ...RaisedRetentionRecord.get(records, key) ?? [],
-      ...raises.map((raise) => boundRaise(raise, copy, atMs))
-    ]
+    const all = [...stored, ...raises.map((raise) => boundRaise(raise, copy, atMs))]
     // The raise comes first, so that a reader never sees the new retention without it.
-    return [
-      RaisedRetentionRecord.make(key, all.filter((raise) => isInEffect(raise, copy)).slice(-MAX_RAISES)),
-      ...renewal
-    ]
+    return [planRaises(route, all.filter((raise) => isInEffect(raise, copy)).slice(-MAX_RAISES)), ...renewal]
   })
 })

@@ -10,14 +10,20 @@ import type { Cluster } from "../kafka/wire/cluster.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { isTopicId } from "../kafka/wire/topicId.ts"
 import { type ControlLog } from "../flow/control/controlLog.ts"
-import type { ControlRecord, ControlRecords } from "../flow/control/recordKind.ts"
+import { type ControlRecord, type ControlRecords, defineKind, withFlow, withTopic } from "../flow/control/recordKind.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { CONSUMER_OFFSETS } from "../kafka/admin/clusterIdentity.ts"
 import { metadata } from "../kafka/wire/messages/metadata.ts"
 import { TOPIC_AUTHORIZATION_FAILED } from "../kafka/wire/protocol/errorCodes.ts"
-import { SourceStorageRecord, TopicCohortRecord } from "./controlRecords.ts"
 import { SourceTopicRecord } from "../flow/control/controlRecords.ts"
 import { readIdentities } from "../topics/topicIds.ts"
+import { OnePart, Text } from "../flow/control/fields.ts"
+
+/** [source cluster id]: the id that its topic `__consumer_offsets` had when the flow first saw it. */
+export const SourceStorageRecord = defineKind("source-storage", OnePart, Text, withFlow("cluster"))
+
+/** [source topic id]: the source was not rebuilt between the topics that have the same value. */
+export const TopicCohortRecord = defineKind("cohort", OnePart, Text, withTopic("source topic id", 0))
 
 export interface SourceStorage {
   /** Stores the id, unless one is stored. */

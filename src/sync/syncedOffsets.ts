@@ -11,11 +11,10 @@ import type { TopicPartition } from "../kafka/wire/partitionName.ts"
 import { nowMs } from "../kafka/wire/retry.ts"
 import type { ControlLog } from "../flow/control/controlLog.ts"
 import { CommitWatch } from "./commitWatch.ts"
-import { AcceptedOffsetsRecord, AheadGroupRecord, LocalGroupRecord } from "./controlRecords.ts"
-import type { ControlRecord, RecordKind } from "../flow/control/recordKind.ts"
-import { SyncedOffsetsRecord } from "../offsets/controlRecords.ts"
+import type { ControlRecord } from "../flow/control/recordKind.ts"
 import { planAheadRecords } from "./aheadGroups.ts"
 import type { GroupOffset } from "./groupOffset.ts"
+import { planKeptGroups, planSynced, readStoredGroups } from "../flow/state/groups.ts"
 
 const BURST_BYTES = 256 * 1024
 /** About 3 MB a week, which is how long a broker by default leaves a segment uncompacted. */
@@ -24,7 +23,7 @@ const WRITE_TIMEOUT_MS = 2_000
 
 type OffsetPair = readonly [source: number, target: number]
 
-interface SyncedTopic {
+interface KnownTopic {
   /** The group and the target topic. */
   readonly key: readonly [string, string]
   readonly partitions: Map<number, OffsetPair>
@@ -33,8 +32,8 @@ interface SyncedTopic {
 export class SyncedOffsets {
   readonly controlLog: ControlLog
   readonly commits: CommitWatch
-  readonly #topics = new Map<string, SyncedTopic>()
-  readonly #unstored = new Set<SyncedTopic>()
+  readonly #topics = new Map<string, KnownTopic>()
+  readonly #unstored = new Set<KnownTopic>()
   #budget = BURST_BYTES
   #refilledAtMs = -Infinity
 
@@ -43,9 +42,9 @@ export class SyncedOffsets {
     this.commits = new CommitWatch({ cached: () => controlLog.cached(), write: (records) => this.write(records) })
   }
 
-  #readStored(key: SyncedTopic["key"]): Map<number, OffsetPair> {
-    const stored = SyncedOffsetsRecord.get(this.controlLog.cached(), key) ?? []
-    return new Map(stored.map(([partition, source, target]) => [partition, [source, target]]))
+  #readStored(key: KnownTopic["key"]): Map<number, OffsetPair> {
+    const stored = readStoredGroups(this.controlLog.cached()).findSynced(...key) ?? []
+    return new Map(stored.map(({ partition, sourceOffset, targetOffset }) => [partition, [sourceOffset, targetOffset]]))
   }
 
   /** The source offset that was synced as the target offset `offset`. Null if none is known. */
@@ -85,11 +84,16 @@ export class SyncedOffsets {
       const now = yield* nowMs
       this.#budget = Math.min(BURST_BYTES, this.#budget + (now - this.#refilledAtMs) / 1_000 * BYTES_PER_SECOND)
       this.#refilledAtMs = now
-      const due = new Map<SyncedTopic, ControlRecord>()
+      const due = new Map<KnownTopic, ControlRecord>()
       for (const synced of this.#unstored) {
         if (this.#budget <= 0 && !isUrgent(synced.key[0])) continue
-        const entries = [...synced.partitions].map(([partition, pair]) => [partition, ...pair] as const)
-        const record = SyncedOffsetsRecord.make(synced.key, entries)
+        const [group, target] = synced.key
+        const offsets = [...synced.partitions].map(([partition, [sourceOffset, targetOffset]]) => ({
+          partition,
+          sourceOffset,
+          targetOffset
+        }))
+        const record = planSynced({ group, target, offsets })
         this.#budget -= record[0].length + record[1].length
         due.set(synced, record)
       }
@@ -117,15 +121,7 @@ export class SyncedOffsets {
         this.#unstored.delete(synced)
       }
       this.commits.retain(groups)
-      const listGone = <Key extends readonly [string, ...ReadonlyArray<string>], Value>(kind: RecordKind<Key, Value>) =>
-        kind.list(this.controlLog.cached()).flatMap(([key]) => groups.has(key[0]) ? [] : [kind.tombstone(key)])
-      const gone = [
-        ...listGone(SyncedOffsetsRecord),
-        ...listGone(AheadGroupRecord),
-        ...listGone(LocalGroupRecord),
-        ...listGone(AcceptedOffsetsRecord)
-      ]
-      return Effect.asVoid(this.write(gone))
+      return Effect.asVoid(this.write(planKeptGroups(this.controlLog.cached(), groups)))
     })
   }
 }

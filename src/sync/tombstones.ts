@@ -16,7 +16,6 @@ import type { Cluster } from "../kafka/wire/cluster.ts"
 import { partitionNames } from "../kafka/wire/partitionName.ts"
 import { readCommands } from "../flow/state/flowCommands.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
-import { TombstoneCheckRecord } from "./controlRecords.ts"
 import type { FlowState } from "../flow/status/flowState.ts"
 import type { OnProblems } from "../flow/control/tasks.ts"
 import type { ConnectedFlow } from "../topics/connectedFlow.ts"
@@ -24,8 +23,7 @@ import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { CLEANUP_POLICY } from "../topics/topicLimits.ts"
 import { loopsBack, mayWriteTo } from "../topics/topology.ts"
 import { countTurns, findEarlierRecords } from "./configHistory.ts"
-
-export type TombstoneCheck = NonNullable<ReturnType<typeof TombstoneCheckRecord.get>>
+import { findTombstoneCheck, planTombstoneCheck, type TombstoneCheck } from "../flow/state/comparisons.ts"
 
 export interface CompactedTopic extends MirroredTopic {
   /** delete.retention.ms. */
@@ -96,13 +94,13 @@ export const readCompactedTopics = Effect.fnUntraced(function*(
   const starts = (yield* listReachableStartOffsets(source, topics)).found
   const newlyReversed = topics.filter((topic) => {
     const turn = countTurns(flow, records, topic.source)
-    return turn > 0 && turn !== TombstoneCheckRecord.get(records, [topic.source])?.turn
+    return turn > 0 && findTombstoneCheck(records, topic.source, turn) === undefined
   })
   const inheriting = yield* findEarlierRecords(target, records, newlyReversed, ({ targetOffset }) => targetOffset)
   const findCheck = (topic: typeof topics[number]): TombstoneCheck => {
     const turn = countTurns(flow, records, topic.source)
-    const own = TombstoneCheckRecord.get(records, [topic.source])
-    if (own?.turn === turn) return own
+    const own = findTombstoneCheck(records, topic.source, turn)
+    if (own !== undefined) return own
     // No flow has watched the new primary's delete.retention.ms since the promotion, so any of its tombstones may be gone.
     const since = inheriting.has(topic)
       ? { atMs: 0, tombstoneMs: 0 }
@@ -145,7 +143,7 @@ export const watchTombstones = (
   const samples = new Map<string, CompactedTopic>()
   /** Returns the check to store, if any: a turn's first one, one with a lowered delete.retention.ms, or a renewed one. */
   const advance = (topic: CompactedTopic): TombstoneCheck | null => {
-    if (TombstoneCheckRecord.get(controlLog.cached(), [topic.source])?.turn !== topic.check.turn) return topic.check
+    if (findTombstoneCheck(controlLog.cached(), topic.source, topic.check.turn) === undefined) return topic.check
     const tombstoneMs = findTombstoneLifetime(topic)
     if (tombstoneMs !== topic.check.tombstoneMs) return { ...topic.check, tombstoneMs }
     if (topic.ends.includes(-1)) return null
@@ -161,7 +159,7 @@ export const watchTombstones = (
     const topics = yield* readCompactedTopics(parts, controlLog.cached(), mirroring)
     yield* controlLog.write(topics.flatMap((topic) => {
       const check = advance(topic)
-      return check === null ? [] : [TombstoneCheckRecord.make([topic.source], check)]
+      return check === null ? [] : [planTombstoneCheck(topic.source, check)]
     }))
   })
   return pass.pipe(

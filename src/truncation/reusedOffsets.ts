@@ -8,10 +8,10 @@ import { SkipRecord } from "../flow/state/commandRecords.ts"
 import type { ControlRecord, ControlRecords } from "../flow/control/recordKind.ts"
 import type { SourcePartition } from "../kafka/wire/partitionName.ts"
 import { wasRecreated } from "../kafka/wire/topicId.ts"
-import { UnreadOffsetsRecord } from "../repair/controlRecords.ts"
 import { LogStartsRecord } from "../flow/state/topicRecords.ts"
 import { findStoredGap, GapBaselineRecord, SourceGapRecord, toGapRecord } from "../flow/state/storedGaps.ts"
 import type { LogDoubt } from "./knownLogs.ts"
+import { findReportedEnd, planReportedEnd } from "../flow/state/repair.ts"
 
 export interface ReusedOffsets extends SourcePartition {
   /** The first offset that the source has lost. */
@@ -39,10 +39,8 @@ const lowerGaps = (records: ControlRecords, at: ReusedOffsets): ReadonlyArray<Co
     return [toGapRecord({ ...at, ...gap, kind, from: Math.min(gap.from, at.from), to: at.from })]
   })
 
-const lowerUnread = (records: ControlRecords, { from, partition, topicId }: ReusedOffsets) => {
-  const key = [topicId, String(partition)] as const
-  return (UnreadOffsetsRecord.get(records, key) ?? 0) > from ? [UnreadOffsetsRecord.make(key, from)] : []
-}
+const lowerUnread = (records: ControlRecords, at: ReusedOffsets) =>
+  findReportedEnd(records, at) > at.from ? [planReportedEnd(at, at.from)] : []
 
 const lowerLogStarts = (records: ControlRecords, reused: ReadonlyArray<ReusedOffsets>): ReadonlyArray<ControlRecord> =>
   [LogStartsRecord, GapBaselineRecord].flatMap((kind) =>

@@ -1,6 +1,7 @@
 /** The bytes of a process's report, which the processes of other releases read. Never change the expected bytes. */
 import { assert, it } from "@effect/vitest"
-import { type ProcessReport, ProcessReportRecord } from "../../src/service/summary/controlRecords.ts"
+import type { ProcessReport } from "../../src/service/summary/reportFormat.ts"
+import { ProcessReportRecord } from "../../src/service/processReports.ts"
 
 const subject = { kind: "topic", name: "orders" } as const
 const REPORT: ProcessReport = {

@@ -1,21 +1,49 @@
 /** The kinds of control record of all owners, for tests that look a kind up by its name. */
-export * from "../../src/acls/controlRecords.ts"
-export { RestoredAclsRecord } from "../../src/acls/deletedCopies.ts"
-export * from "../../src/commands/promote/controlRecords.ts"
-export * from "../../src/differences/controlRecords.ts"
+export { MoveFindingsRecord, PromotionFindingRecord } from "../../src/commands/promote/earlierFindings.ts"
 export { MarkerClientRecord } from "../../src/failover/markerClients.ts"
-export * from "../../src/failover/readiness/verdictRecords.ts"
+export { OriginCommitRecord } from "../../src/failover/originMoves.ts"
 export * from "../../src/flow/control/controlRecords.ts"
 export { UnansweredRecord } from "../../src/flow/control/unansweredRequests.ts"
+export {
+  CopiedAclRecord,
+  RestoredAclsRecord,
+  RevokedAclRecord,
+  WritableTopicRecord,
+  WriteBlockRecord
+} from "../../src/flow/state/acls.ts"
 export * from "../../src/flow/state/commandRecords.ts"
+export { TombstoneCheckRecord, VerifiedPrefixRecord } from "../../src/flow/state/comparisons.ts"
+export { EarlierCopiesRecord, EarlierRunsRecord } from "../../src/flow/state/earlierMirror.ts"
+export { DivergedRecord, EqualProducerRecord, EqualStartRecord } from "../../src/flow/state/equalLogs.ts"
+export {
+  AcceptedOffsetsRecord,
+  AheadGroupRecord,
+  GroupCommitterRecord,
+  LocalGroupRecord,
+  SyncedOffsetsRecord
+} from "../../src/flow/state/groups.ts"
+export { DeadLetterStartRecord, SourceEndRecord } from "../../src/flow/state/knownEnds.ts"
+export {
+  UnmappedEndRecord,
+  UnmappedModeRecord,
+  UnmappedProcessRecord,
+  UnorderedEndRecord,
+  UnorderedPeriodRecord
+} from "../../src/flow/state/periods.ts"
+export {
+  CheckedOffsetsRecord,
+  CheckingRecord,
+  RedeliveredRecord,
+  UnreadOffsetsRecord
+} from "../../src/flow/state/repair.ts"
+export { ExpiredEndsRecord, RaisedRetentionRecord, SeenRetentionRecord } from "../../src/flow/state/retentions.ts"
 export { GapBaselineRecord, SourceGapRecord } from "../../src/flow/state/storedGaps.ts"
 export * from "../../src/flow/state/topicRecords.ts"
-export * from "../../src/offsets/controlRecords.ts"
-export * from "../../src/offsets/equalRecords.ts"
-export * from "../../src/progress/controlRecords.ts"
-export * from "../../src/repair/controlRecords.ts"
-export * from "../../src/schemas/controlRecords.ts"
-export * from "../../src/service/summary/controlRecords.ts"
+export { LeaderHeartbeatRecord, LocationsRecord, VerdictRecord } from "../../src/flow/state/verdict.ts"
+export { ProcessedRecord } from "../../src/repair/storedAsDone.ts"
+export { SchemaFailureRecord } from "../../src/schemas/flowSchemas.ts"
+export { ProcessReportRecord } from "../../src/service/processReports.ts"
 export { RunningLanesRecord } from "../../src/service/takeOver.ts"
-export * from "../../src/sync/controlRecords.ts"
+export { ChangedCopyRecord, ComparedCopyRecord } from "../../src/sync/changedCopies.ts"
+export { SourceStorageRecord, TopicCohortRecord } from "../../src/sync/rebuiltSource.ts"
 export { SourceEpochRecord } from "../../src/truncation/knownLogs.ts"

@@ -32,9 +32,9 @@ import { applyInFlows, assertPartition, planInFlows, type TopicInFlow } from "..
 import { offsetModeOf } from "../../config/offsetMode.ts"
 import { pollForResult } from "../../kafka/wire/poll.ts"
 import { makeAdvisedError } from "../../flow/findings/remedy.ts"
-import { EqualStartRecord } from "../../offsets/equalRecords.ts"
 import { findEndOfOtherCopies, findGeneration, findUnmirrored, planRequest } from "../../replay/planRequest.ts"
 import { describeSharedGroup, readMirroredParts, readReplayTarget } from "../../replay/replayFacts.ts"
+import { readEqualLogs } from "../../flow/state/equalLogs.ts"
 
 /** `replay` with `offsets: equal`. A record has only one offset, and the flow refills a deleted target topic by itself. */
 const planEqualReplay = Effect.fnUntraced(
@@ -42,9 +42,7 @@ const planEqualReplay = Effect.fnUntraced(
     const found = yield* findTopics(target, [mirrored.target])
     const id = found.get(mirrored.target)?.id
     const wasDeleted = id === undefined ||
-      EqualStartRecord.list(sender.records).some(([[earlierId], at]) =>
-        at.target === mirrored.target && earlierId !== id
-      )
+      readEqualLogs(sender.records).listStarts().some((at) => at.target === mirrored.target && at.targetId !== id)
     const starts = yield* listStartOffsets(source, [mirrored])
     const ends = yield* listHighWatermarks(source, [mirrored])
     const targetStarts = yield* listStartOffsets(target, found)

@@ -7,8 +7,6 @@ import { readCommands } from "../../flow/state/flowCommands.ts"
 import { findReplay } from "../../flow/state/replays.ts"
 import { refuse, type SendResult } from "../../flow/commands/sender.ts"
 import { SkipRecord } from "../../flow/state/commandRecords.ts"
-import { readRedelivered } from "../../repair/redeliveries.ts"
-import { isChecking } from "../../repair/checkedOffsets.ts"
 import { readStoredAsDone } from "../../repair/storedAsDone.ts"
 import { ledgerViewOf } from "../../txn/ledger/positions.ts"
 import { contains, rangeSet } from "../../util/offsetRanges.ts"
@@ -17,6 +15,7 @@ import { applyInFlows, assertPartition, inFlow, planInFlows, type TopicInFlow } 
 import { offsetModeOf } from "../../config/offsetMode.ts"
 import { readOffsetMap } from "../session/read/mirroredTopics.ts"
 import { readSessionLedger } from "../session/read/flowParts.ts"
+import { isChecking, readRedelivered } from "../../flow/state/repair.ts"
 
 export interface SkipRequest extends TopicPartition {
   readonly command: "skip"

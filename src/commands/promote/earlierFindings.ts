@@ -4,13 +4,38 @@
  */
 import type { ControlRecord, ControlRecords } from "../../flow/control/recordKind.ts"
 import { PromotedRecord } from "../../flow/state/commandRecords.ts"
-import { MoveFindingsRecord, PromotionFindingRecord } from "./controlRecords.ts"
+import { Schema } from "effect"
+import { defineKind, untilDeleted } from "../../flow/control/recordKind.ts"
 import type { FailoverSnapshot, TopicSnapshot } from "../../failover/snapshot.ts"
 import { isPromoted } from "../../failover/topicInventory.ts"
 import { FINDING_CODES } from "../../catalog/catalog.ts"
 import { type Finding, makeFinding } from "../../flow/findings/finding.ts"
 import { listTopicsOf } from "../../failover/groupInventory.ts"
 import { knownOr } from "../../flow/findings/observed.ts"
+import { json, OnePart, Text, TwoParts } from "../../flow/control/fields.ts"
+
+const StoredFinding = Schema.Struct({
+  code: Text,
+  subject: Schema.Struct({ kind: Schema.Literals(["flow", "topic", "group", "principal"]), name: Text }),
+  message: Text,
+  records: Schema.NullOr(Schema.Number)
+})
+
+/** [group id]: the findings about the group and its topics, despite which `promote --group` has moved it. */
+export const MoveFindingsRecord = defineKind(
+  "move-findings",
+  OnePart,
+  json(Schema.Array(StoredFinding)),
+  untilDeleted("group")
+)
+
+/** [version of the command, index]: a finding despite which a planned promotion went on. */
+export const PromotionFindingRecord = defineKind(
+  "promotion-finding",
+  TwoParts,
+  json(StoredFinding),
+  untilDeleted("command")
+)
 
 type StoredFinding = Pick<Finding, "message" | "records" | "subject"> & { readonly code: string }
 
@@ -70,6 +95,13 @@ export const makeMoveFindingsRecords = (
       : MoveFindingsRecord.make([group.id], own.map(toStored))
     return (records.get(record[0]) ?? null) === record[1] ? [] : [record]
   })
+
+/** For groups that have moved back. */
+export const planForgottenMoves = (
+  records: ControlRecords,
+  groups: ReadonlySet<string>
+): ReadonlyArray<ControlRecord> =>
+  MoveFindingsRecord.list(records).flatMap(([key]) => groups.has(key[0]) ? [MoveFindingsRecord.tombstone(key)] : [])
 
 /** They have no remedies, because those were meant for a target without clients. */
 export const listEarlierFindings = ({ promoted, records, scope }: TopicSnapshot): ReadonlyArray<Finding> => {

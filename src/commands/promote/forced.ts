@@ -1,7 +1,6 @@
 /** The stages that only a forced promotion has. They send no request to the source. */
 import { Effect, Schedule } from "effect"
 import { CommandError, type CommandSender } from "../../flow/commands/sender.ts"
-import { SourceEndRecord } from "../../progress/controlRecords.ts"
 import { OPEN_TRANSACTIONS, reportLastOpen } from "../../progress/openTransactions.ts"
 import { listTopicsOf } from "../../failover/groupInventory.ts"
 import { findLastKnownAhead } from "../../failover/offsetFindings.ts"
@@ -15,6 +14,7 @@ import { readRecoveryPoints } from "../session/read/recoveryPoints.ts"
 import { listProducers } from "../session/send/fence.ts"
 import { readGroups } from "../session/read/flowParts.ts"
 import { commitKeptOffsets, renewOffsets } from "../session/send/groups.ts"
+import { readKnownEnds } from "../../flow/state/knownEnds.ts"
 
 const LAG_TIMEOUT = "3 seconds"
 
@@ -22,7 +22,7 @@ const LAG_TIMEOUT = "3 seconds"
 const awaitLastKnownLag = (sender: CommandSender, topics: ReadonlyArray<string>) =>
   sender.read.pipe(
     Effect.repeat({
-      until: (records) => topics.every((topic) => SourceEndRecord.get(records, [topic]) !== undefined),
+      until: (records) => topics.every((topic) => readKnownEnds(records).ofSource(topic) !== undefined),
       schedule: Schedule.spaced("100 millis")
     }),
     Effect.timeoutOption(LAG_TIMEOUT)
@@ -65,7 +65,7 @@ export const recallTransactions: Stage<"recalled"> = ({ sender }, { recalled, to
     recalled.filter(({ cause }) => cause?.task === OPEN_TRANSACTIONS.name).map(({ subject }) => subject.name)
   )
   const others = listScopeTopics(topics).flatMap((topic) => {
-    const open = SourceEndRecord.get(sender.records, [topic])?.transactions
+    const open = readKnownEnds(sender.records).ofSource(topic)?.transactions
     return open === undefined || named.has(topic) ? [] : [reportLastOpen(topic, open)]
   })
   return Effect.succeed({ recalled: [...recalled, ...others] })

@@ -14,14 +14,14 @@ import { aboutGroup, type Finding, makeFinding } from "../../flow/findings/findi
 import { listTopics, pluralize } from "../../util/plural.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
 import type { CommitMode } from "../../sync/groupCommit.ts"
-import { planAcceptance } from "../../sync/localGroups.ts"
 import type { OffsetRow } from "../offsets.ts"
 import type { Promotion, Stage } from "./promotion.ts"
 import { makeAdvisedError } from "../../flow/findings/remedy.ts"
 import { openOffsets } from "../session/offsets/openOffsets.ts"
 import { readGroups } from "../session/read/flowParts.ts"
 import { warnOfRefusals } from "./wait.ts"
-import { MoveFindingsRecord } from "./controlRecords.ts"
+import { planForgottenMoves } from "./earlierFindings.ts"
+import { planAcceptance } from "../../flow/state/groups.ts"
 
 const listReturning = ({ groupMove }: Promotion): ReadonlyArray<string> =>
   groupMove?.isBack === true ? groupMove.groups : []
@@ -130,7 +130,6 @@ export const forgetMoves: Stage = Effect.fnUntraced(function*(promotion) {
     yield* sender.write(returned.flatMap(({ id, positions }) => planAcceptance(id, positions ?? [])))
     yield* sender.send(moves.map(([key]) => MovedGroupRecord.tombstone(key)))
   }
-  const findings = MoveFindingsRecord.list(sender.records).filter(([[group]]) => groups.has(group))
-  yield* sender.write(findings.map(([key]) => MoveFindingsRecord.tombstone(key)))
+  yield* sender.write(planForgottenMoves(sender.records, groups))
   return {}
 })

@@ -5,9 +5,9 @@ import type { TopicSnapshot } from "../../failover/snapshot.ts"
 import { findDefinition, FINDING_CODES } from "../../catalog/catalog.ts"
 import { type Finding, makeFinding, type Remedy } from "../../flow/findings/finding.ts"
 import { dateFinding, type ReadinessVerdict, readVerdict, recallFindings } from "../../failover/readiness/verdict.ts"
-import { LeaderHeartbeatRecord, type VerdictFinding } from "../../failover/readiness/verdictRecords.ts"
 import { formatTime } from "../../util/text.ts"
 import type { Stage } from "./promotion.ts"
+import { readStoredVerdict, type VerdictFinding } from "../../flow/state/verdict.ts"
 
 /** The other remedies need the source, or a topic that is still mirrored. */
 const usesKafkaTool = ({ command }: Remedy): boolean => command !== undefined && command[0] !== "onceover"
@@ -50,7 +50,7 @@ const listKnown = ({ flow, scope }: TopicSnapshot, verdict: ReadinessVerdict) =>
 
 export const recallVerdict: Stage<never, "recalled"> = ({ flow }, { topics }) =>
   Effect.map(Clock.currentTimeMillis, (wallMs) => {
-    const heartbeat = LeaderHeartbeatRecord.get(topics.records, [])
+    const heartbeat = readStoredVerdict(topics.records).findHeartbeat()
     if (heartbeat === undefined) return { recalled: [] }
     const verdict = readVerdict(topics.records)
     const lastReport = {

@@ -12,7 +12,6 @@ import { readFile } from "node:fs/promises"
 import type { ResolvedFlow } from "../../config/types.ts"
 import { fetchInRange, type PartitionRange, type RangeReadOptions } from "../../kafka/group/fetch/rangeReader.ts"
 import type { ControlLog } from "../../flow/control/controlLog.ts"
-import { VerifiedPrefixRecord } from "../../sync/controlRecords.ts"
 import { DirectionRecord } from "../../flow/state/commandRecords.ts"
 import { listCopyChanges } from "../../sync/changedCopies.ts"
 import { between, subtract } from "../../util/offsetRanges.ts"
@@ -34,8 +33,13 @@ import {
   trimToReplay
 } from "./ranges.ts"
 import type { VerifiedPartition } from "./report.ts"
+import {
+  findVerifiedPrefix,
+  planKeptPrefixes,
+  planVerifiedPrefix,
+  type VerifiedPrefix
+} from "../../flow/state/comparisons.ts"
 
-type VerifiedPrefix = NonNullable<ReturnType<typeof VerifiedPrefixRecord.get>>
 type LogPosition = VerifiedPrefix["source"]
 
 /** A module transform counts with its file's content, but not with the files that it imports. */
@@ -138,7 +142,6 @@ export const openPrefixes = Effect.fnUntraced(
     const atMs = yield* Clock.currentTimeMillis
     const settings = yield* Effect.promise(() => describeSettings(flow))
     const changes = new Map<string, string | null>()
-    const keyOf = ({ partition, topic }: ComparedRange) => [topic, String(partition)] as const
     const copyChanges = Map.groupBy(listCopyChanges(records), ({ topic }) => topic)
     const listBasis = (source: ComparedRange, { compacted, hashing, topicId }: TargetRange): ReadonlyArray<unknown> => {
       const ofSource = [source.topicId, source.targetTopic, source.compacted, source.acceptsMissingStart]
@@ -151,7 +154,7 @@ export const openPrefixes = Effect.fnUntraced(
       hash("sha256", JSON.stringify([settings, ...listBasis(source, target)]), "base64url").slice(0, 16)
 
     const findValid = Effect.fnUntraced(function*(comparison: Comparison, source: ComparedRange) {
-      const found = VerifiedPrefixRecord.get(records, keyOf(source))
+      const found = findVerifiedPrefix(records, source)
       const target = found === undefined ? null : yield* comparison.findTarget(found.topic, source.partition)
       if (found === undefined || target === null || found.basis !== basisOf(source, target)) return undefined
       if (target.isDeleting === true) return undefined
@@ -197,7 +200,7 @@ export const openPrefixes = Effect.fnUntraced(
       const reports = results.map(({ report }) => addEarlier(report, earlierIn(report.targetTopic)))
       for (const source of group.sources) {
         const earlier = valid.get(source.topic)
-        const [key] = VerifiedPrefixRecord.tombstone(keyOf(source))
+        const [key] = planVerifiedPrefix(source, null)
         if (earlier === undefined && records.has(key)) changes.set(key, null)
         // A verified prefix covers one source partition and one target partition.
         const [own, another] = results.filter(({ report }) => report.sourceTopics.includes(source.topic))
@@ -211,7 +214,7 @@ export const openPrefixes = Effect.fnUntraced(
           String([earlier?.source, earlier?.target, earlier?.deletedOffsets ?? 0])
         if (onSource === null || onTarget === null || (isUnchanged && !source.compacted)) continue
         const { beforeTargetStart, deadLettered, skipped } = addEarlier(own.report, earlier).explained
-        changes.set(...VerifiedPrefixRecord.make(keyOf(source), {
+        changes.set(...planVerifiedPrefix(source, {
           basis: basisOf(source, own.planned),
           ...source.tombstoneMs !== undefined && { tombstoneMs: source.tombstoneMs },
           ...deletedOffsets > 0 && { deletedOffsets },
@@ -268,8 +271,7 @@ const storePrefixes = (log: ControlLog, unsaved: Map<string, string | null>, top
   Effect.gen(function*() {
     // A control topic is evidence that the flow has run, so only the flow creates it.
     if (log.cached().size === 0) return log.problem() ?? "the flow has not run yet"
-    const obsolete = VerifiedPrefixRecord.list(log.cached()).filter(([[topic]]) => !topics.has(topic))
-    yield* log.write([...unsaved, ...obsolete.map(([key]) => VerifiedPrefixRecord.tombstone(key))])
+    yield* log.write([...unsaved, ...planKeptPrefixes(log.cached(), topics)])
     if (log.problem() === null) unsaved.clear()
     return log.problem()
   }).pipe(

@@ -34,10 +34,10 @@ import {
   recallFindings,
   toFailoverStatus
 } from "./verdict.ts"
-import { LeaderHeartbeatRecord } from "./verdictRecords.ts"
 import { HEARTBEAT_INTERVAL_MS, VerdictWriter } from "./verdictWriter.ts"
 import { findOutageStart, OutageSymptoms } from "./outageSymptoms.ts"
 import { TOPIC_REFRESH } from "../../topics/flowTopics.ts"
+import { readStoredVerdict } from "../../flow/state/verdict.ts"
 
 /** The first check, also after a command, waits for the sync tasks, whose pending work would be findings. */
 const FIRST_DELAY_MS = 10_000
@@ -211,7 +211,7 @@ class ReadinessWatch {
   /** Another process's verdict. Null while that is unknown. */
   #follow(monotonicMs: number, wallMs: number): ReadinessVerdict | null {
     const { controlLog, flow } = this.#parts
-    const { atMs, isCurrent = false } = LeaderHeartbeatRecord.get(controlLog.cached(), []) ?? {}
+    const { atMs, isCurrent = false } = readStoredVerdict(controlLog.cached()).findHeartbeat() ?? {}
     this.#heartbeat ??= { atMs, seenAtMs: monotonicMs, isCurrent: false }
     if (atMs !== this.#heartbeat.atMs) {
       // It was written at any time since the previous read, which is long ago if this process was cut off or frozen.

@@ -23,11 +23,11 @@ import type { FlowState, PartitionState } from "../../flow/status/flowState.ts"
 import { GROUPS_TASK } from "../../flow/status/taskAges.ts"
 import { adviseOnLocalGroup, adviseOnUnannouncedMove, EXCLUDE_SECOND_INSTANCE } from "../offsetFindings.ts"
 import { identifyFinding, type ReadinessVerdict } from "./verdict.ts"
-import type { VerdictFinding } from "./verdictRecords.ts"
 import { LAG_POLL } from "../../progress/lagWatch.ts"
 import { BLOCKED_TOPICS, TOPIC_REFRESH } from "../../topics/flowTopics.ts"
 import { isHeartbeatTopic } from "../../topics/naming.ts"
 import { nameSubject, NOT_LOGGED, type ProblemOwner } from "../../flow/status/problems.ts"
+import type { VerdictFinding } from "../../flow/state/verdict.ts"
 
 /** A process that has members in the flow's group. */
 export interface ReadingProcess {

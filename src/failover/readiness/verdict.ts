@@ -7,16 +7,10 @@ import { findDefinition, isAboutService } from "../../catalog/catalog.ts"
 import { aboutFlow, describeFinding } from "../../flow/findings/finding.ts"
 import { makeCommand } from "../../flow/findings/commandText.ts"
 import { compareSeverity, describeJudged } from "../../flow/findings/verdict.ts"
-import {
-  type LeaderHeartbeat,
-  LeaderHeartbeatRecord,
-  LocationsRecord,
-  type VerdictFinding,
-  VerdictRecord
-} from "./verdictRecords.ts"
 import { isDamage } from "../../replay/replaceCopy.ts"
 import { layOutRemedies } from "../../flow/findings/remedy.ts"
 import { ensureRemedy } from "../../flow/findings/exits.ts"
+import { type LeaderHeartbeat, readStoredVerdict, type VerdictFinding } from "../../flow/state/verdict.ts"
 
 export interface ReadinessVerdict extends Pick<LeaderHeartbeat, "checkedAtMs" | "groupsSyncedAtMs"> {
   readonly findings: ReadonlyArray<VerdictFinding>
@@ -24,12 +18,13 @@ export interface ReadinessVerdict extends Pick<LeaderHeartbeat, "checkedAtMs" | 
 }
 
 export const readVerdict = (records: ControlRecords): ReadinessVerdict => {
-  const heartbeat = LeaderHeartbeatRecord.get(records, [])
+  const stored = readStoredVerdict(records)
+  const heartbeat = stored.findHeartbeat()
   return {
     checkedAtMs: heartbeat?.checkedAtMs ?? null,
     groupsSyncedAtMs: heartbeat?.groupsSyncedAtMs ?? null,
-    findings: VerdictRecord.get(records, []) ?? [],
-    locations: LocationsRecord.get(records, []) ?? { topics: [], groups: [] }
+    findings: stored.listFindings(),
+    locations: stored.readLocations()
   }
 }
 

@@ -14,7 +14,7 @@ import type { ControlRecord } from "../../flow/control/recordKind.ts"
 import type { ClientLocations } from "../locations.ts"
 import { aboutFlow } from "../../flow/findings/finding.ts"
 import { identifyFinding, type ReadinessVerdict, readVerdict } from "./verdict.ts"
-import { LeaderHeartbeatRecord, LocationsRecord, type VerdictFinding, VerdictRecord } from "./verdictRecords.ts"
+import { planLeaderHeartbeat, planLocations, planVerdict, type VerdictFinding } from "../../flow/state/verdict.ts"
 
 export const HEARTBEAT_INTERVAL_MS = 20_000
 const MAX_FINDINGS_CHARACTERS = 100_000
@@ -76,14 +76,14 @@ export class VerdictWriter {
   #planFindings(verdict: ReadinessVerdict, stored: ReadinessVerdict, atMs: number): ReadonlyArray<ControlRecord> {
     const findings = boundFindings(this.#flow, verdict.findings)
     const isUrgent = outlineFindings(findings) !== outlineFindings(stored.findings)
-    return this.#selectIfDue(VerdictRecord.make([], findings), isUrgent, atMs)
+    return this.#selectIfDue(planVerdict(findings), isUrgent, atMs)
   }
 
   #planLocations(verdict: ReadinessVerdict, stored: ReadinessVerdict, atMs: number): ReadonlyArray<ControlRecord> {
     if (verdict.locations === this.#comparedLocations) return []
     const locations = boundLocations(verdict.locations)
     const isUrgent = outlineLocations(locations) !== outlineLocations(stored.locations)
-    return this.#selectIfDue(LocationsRecord.make([], locations), isUrgent, atMs)
+    return this.#selectIfDue(planLocations(locations), isUrgent, atMs)
   }
 
   /** Writes what is due. Without a verdict, the heartbeat only shows that the leader is working on one. */
@@ -98,7 +98,7 @@ export class VerdictWriter {
     if (changes.length > 0 || isCurrent !== this.#wasCurrent || now - this.#heartbeatAtMs >= HEARTBEAT_INTERVAL_MS) {
       const { checkedAtMs, groupsSyncedAtMs } = verdict ?? stored
       const heartbeat = { atMs: yield* Clock.currentTimeMillis, isCurrent, checkedAtMs, groupsSyncedAtMs }
-      yield* this.#controlLog.write([...changes, LeaderHeartbeatRecord.make([], heartbeat)])
+      yield* this.#controlLog.write([...changes, planLeaderHeartbeat(heartbeat)])
       for (const [key] of changes) this.#writtenAtMs.set(key, now)
       this.#heartbeatAtMs = now
       this.#wasCurrent = isCurrent

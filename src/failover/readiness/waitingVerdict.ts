@@ -7,12 +7,12 @@ import { formatTime } from "../../util/text.ts"
 import { readCommands } from "../../flow/state/flowCommands.ts"
 import type { ControlRecords } from "../../flow/control/recordKind.ts"
 import { aboutFlow, type Finding, makeFinding } from "../../flow/findings/finding.ts"
-import { SourceEndRecord } from "../../progress/controlRecords.ts"
 import type { ClientLocations } from "../locations.ts"
 import { judgeForFlow } from "../readiness.ts"
 import { reportUnprotected, reportUnusableControlTopic } from "./serviceFindings.ts"
 import { type ReadinessVerdict, readVerdict, recallFindings } from "./verdict.ts"
-import { LeaderHeartbeatRecord } from "./verdictRecords.ts"
+import { readStoredVerdict } from "../../flow/state/verdict.ts"
+import { readKnownEnds } from "../../flow/state/knownEnds.ts"
 
 export interface WaitingView {
   readonly file: string
@@ -60,7 +60,7 @@ const updateLocations = ({ records, topicStates }: WaitingView, stored: ClientLo
  */
 export const listStoredLags = ({ records, topicStates }: Pick<WaitingView, "records" | "topicStates">) =>
   [...topicStates].filter(([, state]) => state !== "promoted").flatMap(([topic]) => {
-    const { atMs = 0, partitions = [] } = SourceEndRecord.get(records, [topic]) ?? {}
+    const { atMs = 0, partitions = [] } = readKnownEnds(records).ofSource(topic) ?? {}
     const readings = partitions.flatMap(([, lag]) => lag === null ? [] : [{ topic, lag, atMs }])
     return readings.length === partitions.length ? readings : []
   })
@@ -75,7 +75,7 @@ const describeLastKnown = ({ records, topicStates }: WaitingView): string => {
     const scope = others.length === 0 ? "" : `, without ${listTopics(others)}`
     return `the last known lag is ${total}, as of ${formatTime(oldestMs)}${scope}`
   }
-  const reportedAtMs = LeaderHeartbeatRecord.get(records, [])?.atMs
+  const reportedAtMs = readStoredVerdict(records).findHeartbeat()?.atMs
   return reportedAtMs === undefined
     ? "the lag is unknown"
     : `the lag is unknown, and the flow's leader last reported at ${formatTime(reportedAtMs)}`

@@ -2,7 +2,7 @@
 import { type DatedProblem, nameSubject, needsAttention } from "../../flow/status/problems.ts"
 import type { FlowState } from "../../flow/status/flowState.ts"
 import type { NotableGroups, PeerProblem } from "../../flow/status/peers.ts"
-import type { ProcessReport, ReportedCause } from "./controlRecords.ts"
+import type { ProcessReport, ReportedCause } from "./reportFormat.ts"
 
 type ListedGroup = NotableGroups["listed"][number]
 

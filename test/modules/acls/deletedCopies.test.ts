@@ -2,7 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Clock, Effect, Logger } from "effect"
 import { isDeny } from "../../../src/acls/acl.ts"
-import { countRestoration, RestoredAclsRecord } from "../../../src/acls/deletedCopies.ts"
+import { countRestoration } from "../../../src/acls/deletedCopies.ts"
 import { promoteService } from "../../../src/commands/promote/promote.ts"
 import { readFindings } from "../../../src/commands/readiness.ts"
 import { CLUSTER_AUTHORIZATION_FAILED } from "../../../src/kafka/wire/protocol/errorCodes.ts"
@@ -10,6 +10,7 @@ import type { Plain } from "../../kit/configFile.ts"
 import { parseAcl } from "../../kit/embedded/acls.ts"
 import { makeAccessWorld, runAclCommand } from "./accessWorld.ts"
 import { itVirtual } from "../../kit/virtualTime.ts"
+import { RestoredAclsRecord } from "../../../src/flow/state/acls.ts"
 
 const READS = "ALLOW billing READ topic orders"
 const ACLS = [READS, "ALLOW billing READ group billing", "ALLOW shop ALL topic ord*", "DENY shop DELETE topic orders"]

@@ -2,10 +2,10 @@
 import { Effect } from "effect"
 import { type Acl, aclKey } from "../../../src/acls/acl.ts"
 import type { AclStep } from "../../../src/acls/aclPlan.ts"
-import { CopiedAclRecord } from "../../../src/acls/controlRecords.ts"
 import { recordBlock } from "../../../src/acls/writeBlocks.ts"
 import { namingOf } from "../../../src/topics/naming.ts"
 import { load, type Plain } from "../../kit/configFile.ts"
+import { CopiedAclRecord } from "../../../src/flow/state/acls.ts"
 
 export class PlannedTarget {
   readonly acls = new Map<string, Acl>()

@@ -17,9 +17,9 @@ import {
 } from "../../../src/acls/acl.ts"
 import { AclIndex, coversPattern } from "../../../src/acls/authorizer.ts"
 import { AccessComparison } from "../../../src/acls/compareAccess.ts"
-import { CopiedAclRecord, RevokedAclRecord } from "../../../src/acls/controlRecords.ts"
 import { listDeletedCopies, planRestore } from "../../../src/acls/restorePlan.ts"
 import { listSurplusAllows } from "../../../src/acls/surplusAccess.ts"
+import { CopiedAclRecord, RevokedAclRecord } from "../../../src/flow/state/acls.ts"
 
 const TYPES = { app: GROUP_RESOURCE, txn: TRANSACTIONAL_ID_RESOURCE }
 

@@ -1,15 +1,14 @@
 /** The findings of a whole snapshot. Each row changes a healthy one. */
 import { assert, it } from "vitest"
 import { MovedGroupRecord } from "../../../src/flow/state/commandRecords.ts"
-import { SyncedOffsetsRecord } from "../../../src/offsets/controlRecords.ts"
 import { toKnown, toUnknown } from "../../../src/flow/findings/observed.ts"
 import { toGapRecord } from "../../../src/flow/state/storedGaps.ts"
 import { findActiveClients, findNewTopics } from "../../../src/failover/activity.ts"
 import { listFindings } from "../../../src/failover/assess.ts"
 import { listLeftBehind } from "../../../src/failover/groupFindings.ts"
 import { findLastKnownAhead } from "../../../src/failover/offsetFindings.ts"
-import { AheadGroupRecord } from "../../../src/sync/controlRecords.ts"
 import { ADDRESS, makeGroup, makeSnapshot, summarize } from "./snapshots.ts"
+import { AheadGroupRecord, SyncedOffsetsRecord } from "../../../src/flow/state/groups.ts"
 
 const assertFindings = (changes: object, expected: ReadonlyArray<string>): void =>
   assert.deepStrictEqual(summarize(listFindings(makeSnapshot(changes))), expected)

@@ -4,12 +4,12 @@ import { Effect } from "effect"
 import { alterGroupOffsets } from "../../../src/kafka/admin/groups.ts"
 import { offsetsOf } from "../../../src/commands/offsets.ts"
 import { makeControlLog } from "../../../src/flow/control/controlLog.ts"
-import { CheckedOffsetsRecord } from "../../../src/repair/controlRecords.ts"
 import { fetch } from "../../../src/kafka/wire/messages/fetch.ts"
 import { type FlowWorld, makeFlowWorld } from "../service/flowWorld.ts"
 import { transaction } from "../mirror/transaction.ts"
 import { hasRead, onSource } from "../service/worldGroups.ts"
 import { itVirtual } from "../../kit/virtualTime.ts"
+import { CheckedOffsetsRecord } from "../../../src/flow/state/repair.ts"
 
 /** The group has consumed everything on the target and fails back. */
 const home = (world: FlowWorld) =>

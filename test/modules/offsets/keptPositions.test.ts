@@ -1,7 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
-import { SyncedOffsetsRecord } from "../../../src/offsets/controlRecords.ts"
 import { indexPositions } from "../../../src/offsets/keptPositions.ts"
 import { TOPIC } from "./snapshots.ts"
+import { SyncedOffsetsRecord } from "../../../src/flow/state/groups.ts"
 
 describe("the positions that a compaction keeps exact", () => {
   it.each([[0, [0, 5]], [1, [6]], [2, []]])(

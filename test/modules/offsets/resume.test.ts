@@ -4,7 +4,6 @@ import { join } from "node:path"
 import { assert, describe, it } from "vitest"
 import { ReplayRecord, ReplayStartRecord } from "../../../src/flow/state/commandRecords.ts"
 import { TargetIdRecord } from "../../../src/flow/state/topicRecords.ts"
-import { UnmappedEndRecord, UnmappedModeRecord } from "../../../src/offsets/controlRecords.ts"
 import { classifyOffsets } from "../../../src/offsets/classifier.ts"
 import { findEndOfCopies, indexCopies, listCopies } from "../../../src/offsets/copyIndex.ts"
 import { applyReplays } from "../../../src/offsets/generations.ts"
@@ -20,6 +19,7 @@ import { listMissedOffsets, selectUnread } from "../../../src/offsets/unreadReco
 import { between, format } from "../../../src/util/offsetRanges.ts"
 import { projectRoot } from "../../kit/paths.ts"
 import { atTarget, makeMap, makeSnapshot, requestAt, TARGET_NAME, TOPIC } from "./snapshots.ts"
+import { UnmappedEndRecord, UnmappedModeRecord } from "../../../src/flow/state/periods.ts"
 
 const TARGET = { topic: "east.t", topicId: "AAAAAAAAAAAAAAAAAAAAAg", partition: 0 }
 const RECREATED = { ...TARGET, topicId: "AAAAAAAAAAAAAAAAAAAAAw" }

@@ -1,5 +1,4 @@
 /** Translation snapshots from plain data, for one partition that is mirrored from "t" to "east.t". */
-import { readPeriods } from "../../../src/offsets/periods.ts"
 import type { ResumeRequest } from "../../../src/offsets/bounds.ts"
 import { indexCopies } from "../../../src/offsets/copyIndex.ts"
 import { OffsetMap } from "../../../src/offsets/offsetMap.ts"
@@ -7,6 +6,7 @@ import { UNRESTORED } from "../../../src/offsets/restoreRuns.ts"
 import { type Run, sourceEndOf } from "../../../src/offsets/run.ts"
 import type { TranslationSnapshot } from "../../../src/offsets/snapshot.ts"
 import { rangeSet } from "../../../src/util/offsetRanges.ts"
+import { readPeriods } from "../../../src/flow/state/periods.ts"
 
 export const TOPIC = { source: "t", sourceId: "AAAAAAAAAAAAAAAAAAAAAQ", target: "east.t", partitions: 1 }
 export const TARGET_NAME = "east.t-0"

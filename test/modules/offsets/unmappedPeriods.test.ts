@@ -7,7 +7,6 @@ import { makeEmbedded } from "../../kit/embedded/embedded.ts"
 import type { ControlLog } from "../../../src/flow/control/controlLog.ts"
 import { offsetsOf } from "../../../src/commands/offsets.ts"
 import { alterGroupOffsets } from "../../../src/kafka/admin/groups.ts"
-import { readPeriods } from "../../../src/offsets/periods.ts"
 import { beginUnmappedPeriod, endUnmappedPeriod } from "../../../src/offsets/unmappedPeriods.ts"
 import { decodeRecords } from "../../../src/kafka/wire/batch/records.ts"
 import { fetch } from "../../../src/kafka/wire/messages/fetch.ts"
@@ -15,6 +14,7 @@ import { passing } from "../../kit/passing.ts"
 import { type FlowWorld, makeFlowWorld } from "../service/flowWorld.ts"
 import { hasRead, onTarget } from "../service/worldGroups.ts"
 import { itVirtual } from "../../kit/virtualTime.ts"
+import { readPeriods } from "../../../src/flow/state/periods.ts"
 
 /** The offset of a record in partition 0 of the target. */
 const placeOf = (world: FlowWorld, wanted: string): number => {

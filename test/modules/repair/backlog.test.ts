@@ -3,19 +3,19 @@ import { assert } from "@effect/vitest"
 import { Effect } from "effect"
 import { makeControlLog } from "../../../src/flow/control/controlLog.ts"
 import { alterGroupOffsets } from "../../../src/kafka/admin/groups.ts"
-import { toRedeliveredRecords } from "../../../src/repair/redeliveries.ts"
-import {
-  RedeliveredRecord,
-  CheckedOffsetsRecord,
-  CheckingRecord,
-  ProcessedRecord
-} from "../../../src/repair/controlRecords.ts"
 import { ensureOffsetsTopic, openOffsetsTopic } from "../../../src/offsets/offsetsTopic.ts"
 import { RepairBacklog } from "../../../src/repair/backlog.ts"
 import { between, format, intersect } from "../../../src/util/offsetRanges.ts"
 import { makeEmbedded } from "../../kit/embedded/embedded.ts"
 import { itVirtual } from "../../kit/virtualTime.ts"
 import { removeTopic } from "../service/removeTopic.ts"
+import {
+  CheckedOffsetsRecord,
+  CheckingRecord,
+  RedeliveredRecord,
+  toRedeliveredRecords
+} from "../../../src/flow/state/repair.ts"
+import { ProcessedRecord } from "../../../src/repair/storedAsDone.ts"
 
 /** The source has 50 records, and an operator has moved the group to offset 10. */
 const setUp = Effect.gen(function*() {

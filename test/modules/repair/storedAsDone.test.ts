@@ -1,11 +1,16 @@
 import { assert, describe, it } from "@effect/vitest"
 import type { ControlRecord } from "../../../src/flow/control/recordKind.ts"
-import { toRedeliveredRecords } from "../../../src/repair/redeliveries.ts"
-import { isChecking, planEndOfCheck, planStartOfCheck, readChecked } from "../../../src/repair/checkedOffsets.ts"
-import { CheckedOffsetsRecord, ProcessedRecord } from "../../../src/repair/controlRecords.ts"
-import { planEvidenceRemovals, readStoredAsDone } from "../../../src/repair/storedAsDone.ts"
+import { planEvidenceRemovals, ProcessedRecord, readStoredAsDone } from "../../../src/repair/storedAsDone.ts"
 import { between } from "../../../src/util/offsetRanges.ts"
 import { delivery } from "../mirror/batches.ts"
+import {
+  CheckedOffsetsRecord,
+  isChecking,
+  planEndOfCheck,
+  planStartOfCheck,
+  readChecked,
+  toRedeliveredRecords
+} from "../../../src/flow/state/repair.ts"
 
 const AT = delivery([[0, 9]], [])
 

@@ -10,8 +10,6 @@ import { decodeRecords } from "../../../src/kafka/wire/batch/records.ts"
 import { showHostPort } from "../../../src/kafka/wire/settings.ts"
 import { Repairs } from "../../../src/repair/repairs.ts"
 import { listStoredGaps } from "../../../src/flow/state/storedGaps.ts"
-import { UnmappedModeRecord } from "../../../src/offsets/controlRecords.ts"
-import { CheckedOffsetsRecord, CheckingRecord } from "../../../src/repair/controlRecords.ts"
 import { offsetsTopicName } from "../../../src/offsets/offsetsTopic.ts"
 import { ledgerTopicName } from "../../../src/txn/ledger/ledgerTopic.ts"
 import { type Embedded, makeEmbedded } from "../../kit/embedded/embedded.ts"
@@ -22,6 +20,8 @@ import { acquire, member } from "../../kit/shareMember.ts"
 import { itVirtual } from "../../kit/virtualTime.ts"
 import { type FlowWorld, makeFlowWorld } from "../service/flowWorld.ts"
 import { removeTopic } from "../service/removeTopic.ts"
+import { UnmappedModeRecord } from "../../../src/flow/state/periods.ts"
+import { CheckedOffsetsRecord, CheckingRecord } from "../../../src/flow/state/repair.ts"
 
 const AT_LEAST_ONCE = { "delivery.guarantee": "at-least-once" }
 const KIP_1289 = { "exactly.once.bindings": ["kip-1289"], "exactly.once.fallback": "fail" }

@@ -1,9 +1,9 @@
 import { assert, it } from "vitest"
 import { SkipRecord } from "../../../src/flow/state/commandRecords.ts"
-import { UnreadOffsetsRecord } from "../../../src/repair/controlRecords.ts"
 import { findReusedFrom, keepTruncations, makeGapRules, toGapRecord } from "../../../src/flow/state/storedGaps.ts"
 import { planGapResets, planSkipRemovals } from "../../../src/truncation/reusedOffsets.ts"
 import { LogStartsRecord } from "../../../src/flow/state/topicRecords.ts"
+import { UnreadOffsetsRecord } from "../../../src/flow/state/repair.ts"
 
 const AT = { topic: "orders", topicId: "id", partition: 1 }
 const GAP = { ...AT, records: 0, earlierRecords: 0, message: "", isAccepted: true, turn: 0, foundAtMs: 1 }

@@ -9,7 +9,6 @@ import { listCuts } from "../../../flow/state/cuts.ts"
 import { findOpenings } from "../../../flow/state/directions.ts"
 import type { ControlRecords } from "../../../flow/control/recordKind.ts"
 import { StartPositionRecord } from "../../../flow/state/topicRecords.ts"
-import { TombstoneCheckRecord } from "../../../sync/controlRecords.ts"
 import { needsKeyComparison, reportDeletedKeys } from "../../../failover/keyFindings.ts"
 import { aboutTopic, makeFinding } from "../../../flow/findings/finding.ts"
 import { findWriter, readOppositeRecords, readOtherFlows } from "../../../topics/otherFlows.ts"
@@ -26,6 +25,7 @@ import type { ReadContext } from "../context.ts"
 import { digestKey, type KeyTable, MAX_KEYS, NO_ROW, sliceKeys } from "../../../util/keyTable.ts"
 import type { WireError } from "../../../kafka/wire/errors.ts"
 import { ZERO_UUID } from "../../../kafka/wire/protocol/schema.ts"
+import { planTombstoneCheck } from "../../../flow/state/comparisons.ts"
 
 // Finds the keys of a compacted partition that have a value on the target, but are deleted on the source.
 
@@ -256,7 +256,7 @@ export const compareDoubtfulKeys = Effect.fnUntraced(function*(
   const results = yield* Effect.forEach(doubtful, (topic) =>
     Effect.match(compareKeys(context, topic), {
       onSuccess: ({ check }) => ({
-        checks: [TombstoneCheckRecord.make([topic.source], check)],
+        checks: [planTombstoneCheck(topic.source, check)],
         findings: check.deletedKeys === 0
           ? []
           : [reportDeletedKeys(parts.config.path, parts.flow, topic.source, check.deletedKeys)]

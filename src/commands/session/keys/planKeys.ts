@@ -9,7 +9,6 @@ import { toTopicState } from "../../../flow/state/topicStates.ts"
 import { requireKnown } from "../../../flow/findings/observed.ts"
 import type { MirroredTopic } from "../../../topics/selectTopics.ts"
 import { readOppositeRecords } from "../../../topics/otherFlows.ts"
-import { TombstoneCheckRecord } from "../../../sync/controlRecords.ts"
 import { type CompactedTopic, hasSameKeys, type KeyedFlow, readCompactedTopics } from "../../../sync/tombstones.ts"
 import type { SendContext } from "../context.ts"
 import { compareKeys, readKeyContext } from "./compareKeys.ts"
@@ -20,6 +19,7 @@ import { encodeBatch } from "../../../kafka/wire/batch/records.ts"
 import type { Cluster } from "../../../kafka/wire/cluster.ts"
 import { partitionName } from "../../../kafka/wire/partitionName.ts"
 import { knownOr } from "../../../flow/findings/observed.ts"
+import { planTombstoneCheck } from "../../../flow/state/comparisons.ts"
 
 // Writes tombstones to the primary, for keys that it no longer has. They change no value there, and reach the standby like
 // any other record. An application could give such a key a new value at any time, so the topic must not grow meanwhile.
@@ -122,7 +122,7 @@ export const planKeyComparison = Effect.fnUntraced(
       }
       if (writes) yield* writeTombstones(clusters.source, topic, deleted)
       const stored = writes ? { ...check, deletedKeys: 0 } : check
-      if (!isPromoted) yield* sender.write([TombstoneCheckRecord.make([topic.source], stored)])
+      if (!isPromoted) yield* sender.write([planTombstoneCheck(topic.source, stored)])
       return { flow, deleted, count: check.deletedKeys }
     })
     return { apply }

@@ -2,10 +2,10 @@
 import { Effect } from "effect"
 import type { ControlRecord, ControlRecords } from "../../../flow/control/recordKind.ts"
 import { needsKeyComparison } from "../../../failover/keyFindings.ts"
-import { TombstoneCheckRecord } from "../../../sync/controlRecords.ts"
 import { hasComparedStarts, type KeyedFlow, readCompactedTopics } from "../../../sync/tombstones.ts"
 import type { MirroredTopic } from "../../../topics/selectTopics.ts"
 import { compareKeys, readKeyContext } from "./compareKeys.ts"
+import { planTombstoneCheck } from "../../../flow/state/comparisons.ts"
 
 /**
  * Returns, for each of the topics whose keys can be compared, the keys that only the copy has, by partition. It reads no topic whose
@@ -23,7 +23,7 @@ export const comparePurgedKeys = Effect.fnUntraced(
     for (const topic of doubtful) {
       const { check, deleted } = yield* compareKeys(context, topic)
       deletedKeys.set(topic.source, deleted)
-      checks.push(TombstoneCheckRecord.make([topic.source], check))
+      checks.push(planTombstoneCheck(topic.source, check))
     }
     return { checks, deletedKeys }
   }

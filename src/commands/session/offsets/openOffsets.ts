@@ -13,12 +13,12 @@ import { sourceSettings } from "../../../config/clients.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../../../config/types.ts"
 import { connectTarget } from "../../../flow/connect.ts"
 import { openReadOnlyControlLog } from "../../../flow/control/controlLog.ts"
-import { findLastGuarantee } from "../../../offsets/periods.ts"
 import { ANY_CLUSTER } from "../../../offsets/offsetMap.ts"
 import { OpenCluster } from "../../../flow/sharedClusters.ts"
 import { isRetriable } from "../../../kafka/wire/retry.ts"
 import { listNamedTopics } from "../../../topics/storedTopics.ts"
 import { readMirroredTopics } from "../read/mirroredTopics.ts"
+import { findLastGuarantee } from "../../../flow/state/periods.ts"
 
 // Reads a flow's state from its target alone, so that offsets can be translated while the source is down.
 

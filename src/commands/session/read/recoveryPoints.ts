@@ -5,7 +5,6 @@ import { readLastTimestamps } from "../../../kafka/group/fetch/lastTimestamps.ts
 import type { LedRange } from "../../../kafka/group/fetch/logHeads.ts"
 import { findOpenings } from "../../../flow/state/directions.ts"
 import type { ControlRecords } from "../../../flow/control/recordKind.ts"
-import { SourceEndRecord } from "../../../progress/controlRecords.ts"
 import { aboutFlow, type Finding, makeFinding } from "../../../flow/findings/finding.ts"
 import { topicIdOf } from "../../../offsets/laneRecords.ts"
 import { formatTime, listFirst } from "../../../util/text.ts"
@@ -13,6 +12,7 @@ import type { Cluster } from "../../../kafka/wire/cluster.ts"
 import { partitionIndexes, partitionName } from "../../../kafka/wire/partitionName.ts"
 import type { StoredTopic } from "../../../topics/storedTopics.ts"
 import { readMirroredTopics } from "./mirroredTopics.ts"
+import { readKnownEnds } from "../../../flow/state/knownEnds.ts"
 
 /** What the target alone shows about a source partition. Null means unknown. */
 export interface RecoveryPoint {
@@ -72,7 +72,7 @@ export const readRecoveryPoints = (
     const toPoint = (topic: StoredTopic, partition: number, timestamps: ReadonlyArray<number>): RecoveryPoint => {
       const { source } = topic
       const end = retainedEndOf(topic, partition)
-      const sample = SourceEndRecord.get(records, [source])
+      const sample = readKnownEnds(records).ofSource(source)
       const [sourceEnd, lag] = sample?.partitions[partition] ?? []
       return {
         topic: source,
@@ -90,7 +90,7 @@ export const readRecoveryPoints = (
     const all = topics.flatMap((topic) => {
       const count = Math.max(
         countPartitions(topic),
-        SourceEndRecord.get(records, [topic.source])?.partitions.length ?? 0
+        readKnownEnds(records).ofSource(topic.source)?.partitions.length ?? 0
       )
       return partitionIndexes(count).map((partition) => ({ topic, partition, ranges: listWritten(topic, partition) }))
     })

@@ -8,7 +8,6 @@ import type { AclRoute } from "../../../acls/topicCopies.ts"
 import { blocksWrites, forgetBlock, listBlocks, recordBlock } from "../../../acls/writeBlocks.ts"
 import type { CommandSender } from "../../../flow/commands/sender.ts"
 import { connectFlow } from "../../../flow/connect.ts"
-import { WritableTopicRecord } from "../../../acls/controlRecords.ts"
 import { reportWrittenStandby } from "../../../failover/blockFindings.ts"
 import { findWrittenTopics } from "../read/writtenTopics.ts"
 import { listStoredTopics } from "../../../topics/storedTopics.ts"
@@ -20,6 +19,7 @@ import { assertSameSource } from "../../../topics/sourceCluster.ts"
 import { LAST_REFRESH, makePermission } from "../../../topics/permission.ts"
 import { ACL_APIS, listUnanswered, recordUnanswered } from "../../../flow/control/unansweredRequests.ts"
 import { makeWaitReporter } from "./lateRequests.ts"
+import { planStandbyAccess, readStoredAcls } from "../../../flow/state/acls.ts"
 
 /** A command's reads and writes fail if the control topic is unusable, so there is no problem left to ask for. */
 export const toAclLog = ({ read, write }: CommandSender): AclLog => ({ read, write, problem: () => null })
@@ -52,8 +52,8 @@ export const allowWrites = Effect.fnUntraced(
 const blockTopics = Effect.fnUntraced(function*(direction: SendContext, topics: ReadonlyArray<AclRoute>) {
   const { sender } = direction
   yield* addBlocks(direction, yield* openSite(direction, "target"), topics)
-  const marked = topics.filter(({ target }) => WritableTopicRecord.get(sender.records, [target]) === true)
-  yield* sender.write(marked.map(({ target }) => WritableTopicRecord.tombstone([target])))
+  const marked = topics.filter(({ target }) => readStoredAcls(sender.records).isLeftWritable(target))
+  yield* sender.write(marked.map(({ target }) => planStandbyAccess(target, "blocked")))
 }, Effect.scoped)
 
 /**
@@ -73,7 +73,7 @@ const prepareStandby = Effect.fnUntraced(
       sender.records,
       topics.map((topic) => topic.target).filter((name) => !blocked.has(name))
     )
-    yield* sender.write([...written].map((name) => WritableTopicRecord.make([name], true)))
+    yield* sender.write([...written].map((name) => planStandbyAccess(name, "left writable")))
     yield* blockTopics(direction, topics.filter((topic) => !written.has(topic.target)))
     return topics.filter((topic) => written.has(topic.target)).map(({ source }) =>
       reportWrittenStandby(direction, source)
@@ -110,7 +110,7 @@ export const blockResumed = Effect.fnUntraced(
         : []
     )
     const isWritable = (route: AclRoute): boolean =>
-      may("acls", route, LAST_REFRESH) && WritableTopicRecord.get(records, [route.target]) === true
+      may("acls", route, LAST_REFRESH) && readStoredAcls(records).isLeftWritable(route.target)
     yield* blockTopics(direction, topics.filter(isWritable))
     return yield* prepareStandby(direction, topics.filter((route) => !may("acls", route, LAST_REFRESH)))
   }

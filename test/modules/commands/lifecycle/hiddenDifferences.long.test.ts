@@ -3,9 +3,9 @@ import { assert, describe } from "@effect/vitest"
 import { Clock, Effect } from "effect"
 import { renderVerify } from "../../../../src/cli/verifyCommand.ts"
 import { makeControlLog } from "../../../../src/flow/control/controlLog.ts"
-import { ExpiredEndsRecord } from "../../../../src/differences/controlRecords.ts"
 import { itVirtual } from "../../../kit/virtualTime.ts"
 import { listCodes, makeRecoveryWorld, watchVerdict, type World } from "./recoveryWorld.ts"
+import { ExpiredEndsRecord } from "../../../../src/flow/state/retentions.ts"
 
 const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS

@@ -4,10 +4,10 @@ import { Effect } from "effect"
 import { makeControlLog } from "../../../../src/flow/control/controlLog.ts"
 import { readGroupOffsets } from "../../../../src/kafka/admin/groupOffsets.ts"
 import { alterGroupOffsets, deleteGroup } from "../../../../src/kafka/admin/groups.ts"
-import { GroupCommitterRecord } from "../../../../src/sync/controlRecords.ts"
 import { commitOffset } from "../../../kit/embedded/model/groupOffsets.ts"
 import { itVirtual } from "../../../kit/virtualTime.ts"
 import { makeRecoveryWorld, watchVerdict, type World } from "./recoveryWorld.ts"
+import { GroupCommitterRecord } from "../../../../src/flow/state/groups.ts"
 
 type Site = World["east"]
 

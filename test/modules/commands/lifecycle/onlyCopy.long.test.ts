@@ -6,10 +6,10 @@ import { describeTopicConfigs, valuesOf } from "../../../../src/kafka/admin/desc
 import { alterGroupOffsets } from "../../../../src/kafka/admin/groups.ts"
 import { COORDINATOR_LOAD_IN_PROGRESS } from "../../../../src/kafka/wire/protocol/errorCodes.ts"
 import { makeControlLog } from "../../../../src/flow/control/controlLog.ts"
-import { DivergedRecord } from "../../../../src/offsets/equalRecords.ts"
 import { OnlyCopyRecord } from "../../../../src/flow/state/topicRecords.ts"
 import type { Plain } from "../../../kit/configFile.ts"
 import { listCodes, makeRecoveryWorld, type World } from "./recoveryWorld.ts"
+import { DivergedRecord } from "../../../../src/flow/state/equalLogs.ts"
 
 const HOUR = "3600000"
 const WEEK = "604800000"

@@ -7,7 +7,6 @@ import { renderStatus } from "../../../../src/cli/statusCommand.ts"
 import { StatusDocument } from "../../../../src/metrics/status.ts"
 import { prometheusText } from "../../../../src/metrics/text.ts"
 import { controlTopicName } from "../../../../src/flow/control/controlLog.ts"
-import { SourceEndRecord } from "../../../../src/progress/controlRecords.ts"
 import { decodeRecords } from "../../../../src/kafka/wire/batch/records.ts"
 import { createTopics } from "../../../../src/kafka/wire/messages/createTopics.ts"
 import { joinGroup } from "../../../../src/kafka/wire/messages/joinGroup.ts"
@@ -17,6 +16,7 @@ import { installAcls } from "../../../kit/embedded/acls.ts"
 import { editResponses } from "../../../kit/embedded/intercept.ts"
 import { rejectWrites } from "../../../kit/embedded/rejectWrites.ts"
 import { listCodes, makeRecoveryWorld } from "./recoveryWorld.ts"
+import { SourceEndRecord } from "../../../../src/flow/state/knownEnds.ts"
 
 const HOUR_MS = 3_600_000
 

@@ -5,8 +5,8 @@ import { Effect, Exit, Metric, Scope } from "effect"
 import { renderStatus } from "../../../../src/cli/statusCommand.ts"
 import { decodeRecords } from "../../../../src/kafka/wire/batch/records.ts"
 import { readiness } from "../../../../src/metrics/status.ts"
-import { ProcessReportRecord } from "../../../../src/service/summary/controlRecords.ts"
 import { makeRecoveryWorld, type World } from "./recoveryWorld.ts"
+import { ProcessReportRecord } from "../../../../src/service/processReports.ts"
 
 const test = (name: string, body) => it(name, () => inVirtualTime(Effect.gen(body)))
 

@@ -3,8 +3,8 @@ import { Effect, Fiber } from "effect"
 import { TestClock } from "effect/testing"
 import { applyCheck, readVerdict, toFailoverStatus } from "../../../../src/failover/readiness/verdict.ts"
 import { VerdictWriter } from "../../../../src/failover/readiness/verdictWriter.ts"
-import { VerdictRecord } from "../../../../src/failover/readiness/verdictRecords.ts"
 import { confirmFindings } from "../../../../src/failover/readiness/readinessWatch.ts"
+import { VerdictRecord } from "../../../../src/flow/state/verdict.ts"
 
 const NOWHERE = { topics: [], groups: [] }
 

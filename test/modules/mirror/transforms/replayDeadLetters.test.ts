@@ -11,7 +11,6 @@ import { produce } from "../../../../src/kafka/wire/messages/produce.ts"
 import type { RequestOf } from "../../../../src/kafka/wire/protocol/schema.ts"
 import { connectTarget } from "../../../../src/flow/connect.ts"
 import { makeLeadership } from "../../../../src/flow/control/leader.ts"
-import { DeadLetterStartRecord } from "../../../../src/progress/controlRecords.ts"
 import { ledgerTopicName } from "../../../../src/txn/ledger/ledgerTopic.ts"
 import { controlTopicName } from "../../../../src/flow/control/controlLog.ts"
 import { offsetsTopicName } from "../../../../src/offsets/offsetsTopic.ts"
@@ -32,6 +31,7 @@ import {
   withLookup
 } from "./world.ts"
 import { itVirtual } from "../../../kit/virtualTime.ts"
+import { DeadLetterStartRecord } from "../../../../src/flow/state/knownEnds.ts"
 
 const failingOn = (...offsets: ReadonlyArray<number>) =>
   withLookup((record) =>

@@ -1,10 +1,10 @@
 import { assert, describe, it } from "vitest"
 import { LeftOutPeriods } from "../../../../src/flow/status/leftOut.ts"
-import { ProcessReportRecord } from "../../../../src/service/summary/controlRecords.ts"
 import { listReportedProblems, makeReport } from "../../../../src/service/summary/processReport.ts"
 import { summarizeFlow } from "../../../../src/service/summary/summary.ts"
 import { makeFlowState } from "../../flow/status/flowStates.ts"
 import { WELL } from "./outages.ts"
+import { ProcessReportRecord } from "../../../../src/service/processReports.ts"
 
 const MINUTE_MS = 60_000
 

@@ -1,7 +1,6 @@
-/** The control record in which a process tells the flow's other processes what only it knows. */
+/** The stored format in which a process tells the flow's other processes what only it knows. */
 import { Schema } from "effect"
-import { json, OnePart, Text } from "../../flow/control/fields.ts"
-import { defineKind, untilDeleted } from "../../flow/control/recordKind.ts"
+import { Text } from "../../flow/control/fields.ts"
 import { FindingCause, FindingStatus } from "../../metrics/failoverStatus.ts"
 import { GroupStatus } from "../../metrics/status.ts"
 
@@ -30,7 +29,7 @@ const ReportedCause = Schema.Struct({
 })
 export type ReportedCause = typeof ReportedCause.Type
 
-const ProcessReport = Schema.Struct({
+export const ProcessReport = Schema.Struct({
   causes: Schema.Array(ReportedCause),
   leftOut: Schema.Array(
     Schema.Struct({ topic: Text, records: Schema.Number, sinceMs: Schema.Number, isDeadLettered: Schema.Boolean })
@@ -41,6 +40,3 @@ const ProcessReport = Schema.Struct({
   )
 })
 export type ProcessReport = typeof ProcessReport.Type
-
-/** [process id]: it exists only while the process has something to report, and counts only while that is in the leader election group. */
-export const ProcessReportRecord = defineKind("process-report", OnePart, json(ProcessReport), untilDeleted("process"))

@@ -1,7 +1,7 @@
-/** The control records in which the leader stores whether the flow could fail over. Every process and `promote --force` read them. */
+/** The leader's verdict on whether the flow could fail over. Every process and `promote --force` read it. */
 import { Schema } from "effect"
 import { FindingStatus, GroupLocation, TopicLocation } from "../../metrics/failoverStatus.ts"
-import { defineKind, withFlow } from "../../flow/control/recordKind.ts"
+import { type ControlRecords, defineKind, withFlow } from "../control/recordKind.ts"
 
 const NoKey = Schema.Tuple([])
 const { foundAt: _foundAt, remedyLines: _remedyLines, text: _text, ...findingFields } = FindingStatus.fields
@@ -49,3 +49,17 @@ export const LeaderHeartbeatRecord = defineKind(
   Schema.fromJsonString(LeaderHeartbeat),
   withFlow("flow")
 )
+
+type StoredLocations = NonNullable<ReturnType<typeof LocationsRecord.get>>
+
+export const readStoredVerdict = (records: ControlRecords) => ({
+  findHeartbeat: (): LeaderHeartbeat | undefined => LeaderHeartbeatRecord.get(records, []),
+  listFindings: (): ReadonlyArray<VerdictFinding> => VerdictRecord.get(records, []) ?? [],
+  readLocations: (): StoredLocations => LocationsRecord.get(records, []) ?? { topics: [], groups: [] }
+})
+
+export const planVerdict = (findings: ReadonlyArray<VerdictFinding>) => VerdictRecord.make([], findings)
+
+export const planLocations = (locations: StoredLocations) => LocationsRecord.make([], locations)
+
+export const planLeaderHeartbeat = (heartbeat: LeaderHeartbeat) => LeaderHeartbeatRecord.make([], heartbeat)

@@ -1,0 +1,86 @@
+/** The ACLs that a flow has created. An ACL is named by its `aclKey`. Each kind's comment begins with the parts of its key. */
+import { Schema } from "effect"
+import { Flag, json, OnePart, Text } from "../control/fields.ts"
+import {
+  type ControlRecord,
+  type ControlRecords,
+  defineKind,
+  untilDeleted,
+  withFlow,
+  withTopic
+} from "../control/recordKind.ts"
+
+/**
+ * [`aclKey` of an ACL]: this flow created the ACL on the target. "deleted": it has also deleted it, but a late CreateAcls may bring it
+ * back. Releases up to 0.10.0 take that value for no record.
+ */
+export const CopiedAclRecord = defineKind("acl", OnePart, json(Schema.Literals([true, "deleted"])), untilDeleted("ACL"))
+
+/** [`aclKey` of an ACL]: this flow's copy was deleted while the target was the primary, so it is not copied again. */
+export const RevokedAclRecord = defineKind("acl-revoked", OnePart, Flag, untilDeleted("ACL"))
+
+/** [the flow's cluster, topic, principal]: onceover created this DENY WRITE there (writeBlocks.ts). */
+export const WriteBlockRecord = defineKind(
+  "write-block",
+  Schema.Tuple([Schema.Literals(["source", "target"]), Text, Text]),
+  Flag,
+  untilDeleted("ACL")
+)
+
+/** [target topic]: it has no write blocks, because an application was writing to it when it became the standby. */
+export const WritableTopicRecord = defineKind("writable", OnePart, Flag, withTopic("target topic", 0))
+
+/** []: how many passes have created deleted ACLs again, when the last one did, and one of its ACLs. */
+export const RestoredAclsRecord = defineKind(
+  "acls-restored",
+  Schema.Tuple([]),
+  Schema.fromJsonString(Schema.Struct({ passes: Schema.Int, atMs: Schema.Finite, example: Schema.String })),
+  withFlow("flow")
+)
+
+type Side = "source" | "target"
+
+interface WriteBlock {
+  readonly topic: string
+  readonly principal: string
+}
+
+type Restorations = NonNullable<ReturnType<typeof RestoredAclsRecord.get>>
+
+export const readStoredAcls = (records: ControlRecords) => ({
+  /** The copies that the target should have. */
+  listCopies: (): ReadonlyArray<string> =>
+    CopiedAclRecord.list(records).flatMap(([[key], state]) => state === "deleted" ? [] : [key]),
+  /** Also has the copies that the flow has deleted, and that a late request may bring back. */
+  listEverCopied: (): ReadonlySet<string> => new Set(CopiedAclRecord.list(records).map(([[key]]) => key)),
+  isCopy: (key: string): boolean => CopiedAclRecord.get(records, [key]) === true,
+  listRevoked: (): ReadonlySet<string> => new Set(RevokedAclRecord.list(records).map(([[key]]) => key)),
+  listBlocks: (side: Side): ReadonlyArray<WriteBlock> =>
+    WriteBlockRecord.list(records).flatMap(([[at, topic, principal]]) => at === side ? [{ topic, principal }] : []),
+  isLeftWritable: (target: string): boolean => WritableTopicRecord.get(records, [target]) === true,
+  findRestorations: (): Restorations | undefined => RestoredAclsRecord.get(records, [])
+})
+
+export const planAclCopy = (key: string, change: "created" | "deleted" | "forgotten"): ControlRecord =>
+  change === "forgotten"
+    ? CopiedAclRecord.tombstone([key])
+    : CopiedAclRecord.make([key], change === "created" || change)
+
+export const planRevocation = (key: string, change: "revoked" | "resolved"): ControlRecord =>
+  change === "revoked" ? RevokedAclRecord.make([key], true) : RevokedAclRecord.tombstone([key])
+
+export const planWriteBlock = (
+  side: Side,
+  { principal, topic }: WriteBlock,
+  change: "created" | "forgotten"
+): ControlRecord =>
+  change === "created"
+    ? WriteBlockRecord.make([side, topic, principal], true)
+    : WriteBlockRecord.tombstone([side, topic, principal])
+
+export const planStandbyAccess = (target: string, access: "left writable" | "blocked"): ControlRecord =>
+  access === "blocked" ? WritableTopicRecord.tombstone([target]) : WritableTopicRecord.make([target], true)
+
+/** Null forgets them. */
+export const planRestorations = (restorations: Restorations | null): ControlRecord =>
+  restorations === null ? RestoredAclsRecord.tombstone([]) : RestoredAclsRecord.make([], restorations)

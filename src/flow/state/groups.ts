@@ -1,0 +1,153 @@
+/** What group sync knows about the applications' groups. Each kind's comment begins with the parts of its key. */
+import { Schema } from "effect"
+import { json, OnePart, Text, TwoParts } from "../control/fields.ts"
+import {
+  type ControlRecord,
+  type ControlRecords,
+  defineKind,
+  type RecordKind,
+  untilDeleted,
+  withFlow,
+  withTopic
+} from "../control/recordKind.ts"
+import { partitionNameOf, type TopicPartition } from "../../kafka/wire/partitionName.ts"
+
+/** [group id, target topic]: partitions, each with the source offset that was last synced and its target offset. */
+export const SyncedOffsetsRecord = defineKind(
+  "synced",
+  TwoParts,
+  json(Schema.Array(Schema.Tuple([Schema.Number, Schema.Number, Schema.Number]))),
+  withTopic("target topic", 1)
+)
+
+/** [group id, source topic]: the target partitions in which the group would skip records, each with an offset that skips none. */
+export const AheadGroupRecord = defineKind(
+  "ahead",
+  TwoParts,
+  json(Schema.Array(Schema.Tuple([Schema.String, Schema.Number]))),
+  withTopic("source topic", 1)
+)
+
+/**
+ * []: the `name` of the process or command that commits the groups' offsets on the target. Or it has stopped, and has stored all
+ * that it has committed, except for the `incomplete` groups (sync/commitWatch.ts).
+ */
+export const GroupCommitterRecord = defineKind(
+  "group-committer",
+  Schema.Tuple([]),
+  json(Schema.Union([Schema.Struct({ name: Text }), Schema.Struct({ incomplete: Schema.Array(Text) })])),
+  withFlow("flow")
+)
+
+/**
+ * [group id]: the group has a life of its own on the target, as its offset in this target partition has shown. `cut` is the version
+ * of the topic's last cut at that time, or 0 (sync/localGroups.ts).
+ */
+export const LocalGroupRecord = defineKind(
+  "local-group",
+  OnePart,
+  json(Schema.Struct({ topic: Text, partition: Schema.Number, cut: Schema.Number })),
+  untilDeleted("group")
+)
+
+/** [group id]: by target partition name, the offsets from which an operator has handed the group to group sync. */
+export const AcceptedOffsetsRecord = defineKind(
+  "accepted-offsets",
+  OnePart,
+  json(Schema.Record(Text, Schema.Number)),
+  untilDeleted("group")
+)
+
+type Position = TopicPartition & { readonly offset: number }
+
+export type Committer = NonNullable<ReturnType<typeof GroupCommitterRecord.get>>
+export type LocalVerdict = NonNullable<ReturnType<typeof LocalGroupRecord.get>>
+
+/** A group's offset in a target partition, and the source offset that it was translated from. */
+export interface SyncedOffset {
+  readonly partition: number
+  readonly sourceOffset: number
+  readonly targetOffset: number
+}
+
+export interface SyncedTopic {
+  readonly group: string
+  readonly target: string
+  readonly offsets: ReadonlyArray<SyncedOffset>
+}
+
+export interface AheadTopic {
+  readonly group: string
+  /** The source topic. */
+  readonly topic: string
+  /** By target partition name, an offset that skips no record. */
+  readonly offsets: ReadonlyArray<readonly [string, number]>
+}
+
+const toSyncedOffset = ([partition, sourceOffset, targetOffset]: readonly [number, number, number]): SyncedOffset => (
+  { partition, sourceOffset, targetOffset }
+)
+
+export const readStoredGroups = (records: ControlRecords) => ({
+  listSynced: (): ReadonlyArray<SyncedTopic> =>
+    SyncedOffsetsRecord.list(records).map(([[group, target], offsets]) => ({
+      group,
+      target,
+      offsets: offsets.map(toSyncedOffset)
+    })),
+  findSynced: (group: string, target: string): ReadonlyArray<SyncedOffset> | undefined =>
+    SyncedOffsetsRecord.get(records, [group, target])?.map(toSyncedOffset),
+  listAhead: (): ReadonlyArray<AheadTopic> =>
+    AheadGroupRecord.list(records).map(([[group, topic], offsets]) => ({ group, topic, offsets })),
+  findAhead: (group: string, topic: string): AheadTopic["offsets"] | undefined =>
+    AheadGroupRecord.get(records, [group, topic]),
+  findCommitter: (): Committer | undefined => GroupCommitterRecord.get(records, []),
+  findLocalVerdict: (group: string): LocalVerdict | undefined => LocalGroupRecord.get(records, [group]),
+  isAccepted: (group: string, at: Position): boolean =>
+    AcceptedOffsetsRecord.get(records, [group])?.[partitionNameOf(at)] === at.offset
+})
+
+export const planSynced = ({ group, offsets, target }: SyncedTopic): readonly [key: string, value: string] =>
+  SyncedOffsetsRecord.make([group, target], offsets.map((at) => [at.partition, at.sourceOffset, at.targetOffset]))
+
+/** Returns nothing if those offsets are stored already. A group without any is no longer ahead. */
+export const planAhead = (
+  records: ControlRecords,
+  { group, offsets, topic }: AheadTopic
+): ReadonlyArray<ControlRecord> => {
+  const key = [group, topic] as const
+  if (offsets.length === 0) {
+    return AheadGroupRecord.get(records, key) === undefined
+      ? []
+      : [AheadGroupRecord.tombstone(key)]
+  }
+  const record = AheadGroupRecord.make(key, offsets)
+  return records.get(record[0]) === record[1] ? [] : [record]
+}
+
+export const planCommitter = (committer: Committer): ControlRecord => GroupCommitterRecord.make([], committer)
+
+/** Null ends the verdict. */
+export const planLocalVerdict = (group: string, verdict: LocalVerdict | null): ControlRecord =>
+  verdict === null ? LocalGroupRecord.tombstone([group]) : LocalGroupRecord.make([group], verdict)
+
+/** Ends a group's verdict, and lets group sync move it from these offsets. */
+export const planAcceptance = (group: string, positions: ReadonlyArray<Position>): ReadonlyArray<ControlRecord> => [
+  AcceptedOffsetsRecord.make([group], Object.fromEntries(positions.map((at) => [partitionNameOf(at), at.offset]))),
+  planLocalVerdict(group, null)
+]
+
+/** Deletes what is stored about all other groups. */
+export const planKeptGroups = (
+  records: ControlRecords,
+  kept: Pick<ReadonlySet<string>, "has">
+): ReadonlyArray<ControlRecord> => {
+  const listGone = <Key extends readonly [string, ...ReadonlyArray<string>], Value>(kind: RecordKind<Key, Value>) =>
+    kind.list(records).flatMap(([key]) => kept.has(key[0]) ? [] : [kind.tombstone(key)])
+  return [
+    ...listGone(SyncedOffsetsRecord),
+    ...listGone(AheadGroupRecord),
+    ...listGone(LocalGroupRecord),
+    ...listGone(AcceptedOffsetsRecord)
+  ]
+}
