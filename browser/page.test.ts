@@ -11,6 +11,7 @@ import {
   HALF_MOVED,
   HEALTHY,
   MIGRATING,
+  SHOPS,
   status,
   strayWrite,
   TROUBLED,
@@ -34,7 +35,7 @@ const opened = (look: Parameters<typeof open>[2], document = TROUBLED) =>
   Effect.gen(function*() {
     const stand = yield* serve(document, TROUBLED_HISTORY)
     const shown = yield* open(yield* Chromium, stand.url, look)
-    yield* promised(() => shown.page.waitForSelector(".tiles"))
+    yield* promised(() => shown.page.waitForSelector(".flow"))
     return { stand, ...shown }
   })
 
@@ -52,6 +53,34 @@ const focused = (page: Page) =>
   promised(() => page.evaluate("document.activeElement?.getAttribute('aria-label') ?? ''"))
 
 layer(Chromium.layer)("the page", (it) => {
+  for (const [name, size] of [["desktop", DESKTOP], ["phone", PHONE]] as const) {
+    it.effect(`opens with a table of 200 flows, filters it, and shows a flow's details on demand, on a ${name}`, () =>
+      Effect.scoped(Effect.gen(function*() {
+        const { complaints, page } = yield* opened({ scheme: "light", size }, SHOPS)
+        const links = page.locator(".overview tbody a")
+        const names = yield* promised(() => links.allInnerTexts())
+        assert.deepStrictEqual([names.length, ...names.slice(0, 3)], [200, "sales-42", "sales-88", "prices-17"])
+        yield* promised(() => page.screenshot({ path: join(pictures, `200-flows-${name}.png`) }))
+        const overflow =
+          "(({ clientWidth, scrollWidth }) => scrollWidth - clientWidth)(document.querySelector('.scroll'))"
+        assert.strictEqual(yield* promised(() => page.evaluate(overflow)), 0)
+
+        yield* promised(() => page.getByLabel("Filter flows").fill("Offline"))
+        assert.strictEqual(yield* promised(() => links.count()), 4)
+        assert.deepStrictEqual(yield* violations(page), [])
+        yield* promised(() => page.getByRole("link", { name: "sales-17" }).click())
+        const details = yield* promised(() => page.getByRole("region", { name: "Flow sales-17" }).innerText())
+        assert.include(details, "offline for 45 min")
+        assert.notMatch(details, /failover|promote/i)
+        yield* promised(() => page.screenshot({ path: join(pictures, `200-flows-details-${name}.png`) }))
+
+        yield* promised(() => page.getByRole("link", { name: "All flows" }).click())
+        yield* waited("the filtered table", async () => await links.count() === 4)
+        assert.strictEqual(yield* promised(() => page.evaluate("document.activeElement.textContent")), "sales-17")
+        assert.deepStrictEqual(complaints, [])
+      })))
+  }
+
   for (const scheme of ["light", "dark"] as const) {
     for (const [name, size] of [["desktop", DESKTOP], ["phone", PHONE]] as const) {
       it.effect(`is accessible, contacts no other host and fits the screen in the ${scheme} theme on a ${name}`, () =>

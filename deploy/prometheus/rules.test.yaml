@@ -45,7 +45,7 @@ tests:
       - { eval_time: 4m, alertname: OnceoverLagTooOld, exp_alerts: [] }
       - eval_time: 6m
         alertname: OnceoverLagTooOld
-        exp_alerts: [{ exp_labels: { severity: warning, flow: f, topic: t }, exp_annotations: { summary: Topic t of flow f lags by 10m 0s., description: "A failover now would lose the records of that period. /status shows whether the topic is paused, blocked or throttled.", runbook: "docs/guides/troubleshooting.md#tuning" } }]
+        exp_alerts: [{ exp_labels: { severity: warning, flow: f, topic: t }, exp_annotations: { summary: Topic t of flow f lags by 10m 0s., description: "The target lacks the records of that period. /status shows whether the topic is paused, blocked or throttled.", runbook: "docs/guides/troubleshooting.md#tuning" } }]
 
   - name: a broker problem with the cause login raises its own alert until it ends
     interval: 1m
@@ -313,3 +313,64 @@ tests:
           - { labels: '{alertname="OnceoverControlProblem",flow="f",task="topic patterns"}', value: 1 }
           - { labels: '{alertname="OnceoverMaskUnmatched",flow="f",transform="m"}', value: 1 }
           - { labels: '{alertname="OnceoverRecordsSkipped",flow="f"}', value: 1 }
+
+  - name: an offline site with two flows raises one warning that names it
+    interval: 1m
+    input_series:
+      - { series: 'onceover_build_info{job="o",instance="a"}', values: "1x120" }
+      - { series: 'onceover_flow_running{job="o",flow="sales-1"}', values: "1x120" }
+      - { series: 'onceover_topic_state{job="o",flow="sales-1",topic="t",state="mirroring"}', values: "1x120" }
+      - { series: 'onceover_cluster_is_site{job="o",flow="sales-1",cluster="shop-1"}', values: "1x120" }
+      - { series: 'onceover_cluster_is_site{job="o",flow="sales-1",cluster="centre"}', values: "0x120" }
+      - { series: 'onceover_cluster_down{job="o",flow="sales-1",cluster="shop-1",role="source"}', values: "0x9 1x79 0x30" }
+      - { series: 'onceover_cluster_down{job="o",flow="sales-1",cluster="centre",role="target"}', values: "0x120" }
+      - { series: 'onceover_flow_running{job="o",flow="prices-1"}', values: "1x120" }
+      - { series: 'onceover_topic_state{job="o",flow="prices-1",topic="t",state="mirroring"}', values: "1x120" }
+      - { series: 'onceover_cluster_is_site{job="o",flow="prices-1",cluster="shop-1"}', values: "1x120" }
+      - { series: 'onceover_cluster_is_site{job="o",flow="prices-1",cluster="centre"}', values: "0x120" }
+      - { series: 'onceover_cluster_down{job="o",flow="prices-1",cluster="shop-1",role="target"}', values: "0x9 1x79 0x30" }
+      - { series: 'onceover_cluster_down{job="o",flow="prices-1",cluster="centre",role="source"}', values: "0x120" }
+      - { series: 'onceover_flow_running{job="o",flow="sales-2"}', values: "1x120" }
+      - { series: 'onceover_topic_state{job="o",flow="sales-2",topic="t",state="mirroring"}', values: "1x120" }
+      - { series: 'onceover_cluster_is_site{job="o",flow="sales-2",cluster="shop-2"}', values: "1x120" }
+      - { series: 'onceover_cluster_is_site{job="o",flow="sales-2",cluster="centre"}', values: "0x120" }
+      - { series: 'onceover_cluster_down{job="o",flow="sales-2",cluster="shop-2",role="source"}', values: "0x120" }
+      - { series: 'onceover_cluster_down{job="o",flow="sales-2",cluster="centre",role="target"}', values: "0x120" }
+      - { series: 'onceover_failover_findings{job="o",flow="sales-1",code="lag-unknown",severity="problem"}', values: "_x10 1x79 stale" }
+      - { series: 'onceover_failover_findings{job="o",flow="prices-1",code="control-topic-unusable",severity="problem"}', values: "_x10 1x79 stale" }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertstate="firing"}', eval_time: 85m, exp_samples: [{ labels: 'ALERTS{alertstate="firing",alertname="OnceoverSiteOffline",cluster="shop-1",job="o",severity="warning"}', value: 1 }] }
+      - { expr: 'ALERTS{alertstate="firing"}', eval_time: 2h, exp_samples: [] }
+
+  - name: the centre's outage raises one critical alert
+    interval: 1m
+    input_series:
+      - { series: 'onceover_build_info{job="o",instance="a"}', values: "1x120" }
+      - { series: 'onceover_flow_running{job="o",flow="sales-1"}', values: "1x120" }
+      - { series: 'onceover_topic_state{job="o",flow="sales-1",topic="t",state="mirroring"}', values: "1x120" }
+      - { series: 'onceover_cluster_is_site{job="o",flow="sales-1",cluster="shop-1"}', values: "1x120" }
+      - { series: 'onceover_cluster_is_site{job="o",flow="sales-1",cluster="centre"}', values: "0x120" }
+      - { series: 'onceover_cluster_down{job="o",flow="sales-1",cluster="shop-1",role="source"}', values: "0x120" }
+      - { series: 'onceover_cluster_down{job="o",flow="sales-1",cluster="centre",role="target"}', values: "0x9 1x79 0x30" }
+      - { series: 'onceover_flow_running{job="o",flow="prices-2"}', values: "1x120" }
+      - { series: 'onceover_topic_state{job="o",flow="prices-2",topic="t",state="mirroring"}', values: "1x120" }
+      - { series: 'onceover_cluster_is_site{job="o",flow="prices-2",cluster="shop-2"}', values: "1x120" }
+      - { series: 'onceover_cluster_is_site{job="o",flow="prices-2",cluster="centre"}', values: "0x120" }
+      - { series: 'onceover_cluster_down{job="o",flow="prices-2",cluster="shop-2",role="target"}', values: "0x120" }
+      - { series: 'onceover_cluster_down{job="o",flow="prices-2",cluster="centre",role="source"}', values: "0x9 1x79 0x30" }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertstate="firing"}', eval_time: 85m, exp_samples: [{ labels: 'ALERTS{alertstate="firing",alertname="OnceoverCentreDown",cluster="centre",job="o",severity="critical"}', value: 1 }] }
+
+  - name: a finding of a flow without a failover raises an alert that speaks of none
+    interval: 1m
+    input_series:
+      - { series: 'onceover_build_info{job="o",instance="a"}', values: "1x120" }
+      - { series: 'onceover_flow_running{job="o",flow="sales-1"}', values: "1x120" }
+      - { series: 'onceover_topic_state{job="o",flow="sales-1",topic="t",state="mirroring"}', values: "1x120" }
+      - { series: 'onceover_cluster_is_site{job="o",flow="sales-1",cluster="shop-1"}', values: "1x120" }
+      - { series: 'onceover_cluster_is_site{job="o",flow="sales-1",cluster="centre"}', values: "0x120" }
+      - { series: 'onceover_cluster_down{job="o",flow="sales-1",cluster="shop-1",role="source"}', values: "0x120" }
+      - { series: 'onceover_cluster_down{job="o",flow="sales-1",cluster="centre",role="target"}', values: "0x120" }
+      - { series: 'onceover_failover_findings{job="o",flow="sales-1",code="deleted-keys",severity="risk"}', values: "1x120" }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertstate="firing"}', eval_time: 2h, exp_samples: [{ labels: 'ALERTS{alertstate="firing",alertname="OnceoverFinding",flow="sales-1",code="deleted-keys",severity="warning"}', value: 1 }] }

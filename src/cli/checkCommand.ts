@@ -8,7 +8,7 @@ import { readOffsetStores } from "../config/mm2/offsetStores.ts"
 import type { ResolvedConfig } from "../config/types.ts"
 import { listTargetNames } from "../mirror/transforms/routed.ts"
 import { pluralize } from "../util/plural.ts"
-import { ALL_OPTION, JSON_OPTION, type Options, parseFile, reject } from "./arguments.ts"
+import { ALL_OPTION, FLOW_OPTION, JSON_OPTION, type Options, parseFile, reject } from "./arguments.ts"
 import { type CommandIo, defineCommand, EXIT_OK, loadFile, printResult, runReporter } from "./command.ts"
 import { type Detail, layOutReport, shortenLines, takeShown } from "./detail.ts"
 import { renderReadiness } from "./failoverLines.ts"
@@ -19,12 +19,14 @@ import { indent, table } from "./table.ts"
 export interface CheckArgs {
   readonly file: string
   readonly json: boolean
+  readonly flow?: string
   readonly sample?: number
   readonly printsAcls?: true
 }
 
-const parseCheck = ({ has, read }: Options, positionals: ReadonlyArray<string>): CheckArgs => {
-  const args = { file: parseFile("check", positionals), json: has("json") }
+const parseCheck = ({ has, read, text }: Options, positionals: ReadonlyArray<string>): CheckArgs => {
+  const flow = text("flow")
+  const args = { file: parseFile("check", positionals), json: has("json"), ...flow !== null && { flow } }
   const sample = read(
     "sample",
     "a number of records from 1 to 9999",
@@ -101,6 +103,13 @@ const adviseOnAcls = (flow: Flow): ReadonlyArray<string> => {
   return flow.rights.every((one) => one.removals !== undefined) ? [remove] : [remove, grant]
 }
 
+const renderFailover = (flow: Flow, detail: Detail): ReadonlyArray<string> => {
+  if (flow.findingDetails === undefined) return []
+  return flow.isFailoverDisabled === true
+    ? renderFindings(flow.findingDetails, detail, "own", flow)
+    : renderReadiness(flow.findingDetails, detail, flow)
+}
+
 const renderFlow = (flow: Flow, detail: Detail): string => {
   const labelLines = (label: string, texts: ReadonlyArray<string>) =>
     shortenLines(texts, detail).map((text) => `${label.padEnd(10)} ${text}`)
@@ -112,7 +121,7 @@ const renderFlow = (flow: Flow, detail: Detail): string => {
     ...labelLines("ACL", flow.rights.map(describeMissingAcl)),
     ...labelLines("ACL", adviseOnAcls(flow)),
     ...labelLines("change", flow.changes),
-    ...(flow.findingDetails === undefined ? [] : renderReadiness(flow.findingDetails, detail, flow)),
+    ...renderFailover(flow, detail),
     "",
     renderTopics(flow, detail),
     ...(flow.routingTransforms ?? []).map((name) =>
@@ -149,18 +158,19 @@ const check = Effect.fnUntraced(
   function*(
     { checkService }: Awaited<ReturnType<typeof load>>,
     config: ResolvedConfig,
-    sample?: number
+    { flow, sample }: CheckArgs
   ) {
     for (const warning of [...config.warnings, ...config.consumerChanges ?? []]) yield* Effect.logWarning(warning)
     const offsetStores = yield* readOffsetStores(config.path, config.flows)
-    return yield* checkService(config, { checksFailover: true, offsetStores, sample })
+    return yield* checkService(config, { checksFailover: true, flow: flow ?? null, offsetStores, sample })
   }
 )
 
-const printAcls = Effect.fnUntraced(function*({ file, json }: CheckArgs, io: CommandIo) {
+const printAcls = Effect.fnUntraced(function*({ file, flow, json }: CheckArgs, io: CommandIo) {
   const { planGrants, renderGrants } = yield* Effect.promise(() => import("../commands/check/printAcls.ts"))
-  const config = yield* loadFile(file, io)
-  printResult(io, json, planGrants(config, yield* readOffsetStores(file, config.flows)), renderGrants)
+  const config = yield* loadFile(file, io, flow)
+  const stores = yield* readOffsetStores(file, config.flows)
+  printResult(io, json, planGrants(config, stores, flow), renderGrants)
   return EXIT_OK
 })
 
@@ -168,6 +178,7 @@ export const checkCommand = defineCommand({
   argument: "FILE",
   text: "test the file against the clusters; mirrors nothing",
   options: {
+    flow: FLOW_OPTION,
     "print-acls": { value: null, text: "only print the commands that grant the mirror its ACLs; needs no cluster" },
     sample: { value: "N", text: "show N records of each flow before and after its transforms" },
     all: ALL_OPTION,
@@ -176,11 +187,13 @@ export const checkCommand = defineCommand({
   parse: parseCheck,
   load,
   run: (args, io) =>
-    args.printsAcls === true ? printAcls(args, io) : runReporter({ ...args, request: { flow: null } }, io, {
-      usesLogLevel: true,
-      execute: (code, config) => check(code, config, args.sample),
-      render: renderCheck,
-      chooseAudience: (usual) => args.sample === undefined ? usual : "all",
-      isOk: ({ ok }) => ok
-    })
+    args.printsAcls === true ?
+      printAcls(args, io) :
+      runReporter({ ...args, request: { flow: args.flow ?? null } }, io, {
+        usesLogLevel: true,
+        execute: (code, config) => check(code, config, args),
+        render: renderCheck,
+        chooseAudience: (usual) => args.sample === undefined ? usual : "all",
+        isOk: ({ ok }) => ok
+      })
 })

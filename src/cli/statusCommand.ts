@@ -1,19 +1,19 @@
 /** `onceover status`: fetches /status from a running service, and prints it once or until it is stopped. */
 import { Effect, Exit, Schedule, Schema } from "effect"
 import { unescape } from "node:querystring"
+import { REVERSE_SUFFIX } from "../config/flowSettings.ts"
 import type { ResolvedConfig } from "../config/types.ts"
 import { partitionNameOf } from "../kafka/wire/partitionName.ts"
 import { hasStrayUserInfo, HIDDEN, holdsSecret } from "../kafka/wire/settings.ts"
-import { type FlowStatus, StatusDocument } from "../metrics/status.ts"
-import type { SummaryStatus } from "../metrics/summaryStatus.ts"
+import { type FlowStatus, StatusDocument, type StatusInput } from "../metrics/status.ts"
 import { MAX_USUAL_LAG_SECONDS } from "../service/summary/conditions.ts"
 import { inferSummary } from "../service/summary/earlierRelease.ts"
-import { hasNoTopics } from "../service/summary/facts.ts"
 import { escapeControls, escapeDocument, escapeStrings } from "../util/escapeControls.ts"
 import { plainError } from "../util/plainError.ts"
 import { pluralize } from "../util/plural.ts"
 import { sum } from "../util/sum.ts"
-import { ALL_OPTION, type Options, reject, UsageError } from "./arguments.ts"
+import { formatMoment, listFirst } from "../util/text.ts"
+import { ALL_OPTION, FLOW_OPTION, type Options, reject, suggest, UsageError } from "./arguments.ts"
 import { inStep, showProgress } from "../commands/progress.ts"
 import {
   type CommandIo,
@@ -29,12 +29,21 @@ import {
 import { type Audience, type Detail, fitReport, listNames, renderTable, shortenLines, takeShown } from "./detail.ts"
 import { describeMoved } from "./failoverLines.ts"
 import { pointToReference, renderAdviceStatus, renderFindings } from "./findingLines.ts"
+import {
+  announceFlows,
+  compareFlows,
+  findTrouble,
+  hasTopics,
+  MAX_UNTABULATED,
+  renderFlowTable,
+  type SummarizedFlow
+} from "./flowTable.ts"
 import { guaranteeLines } from "./guaranteeLines.ts"
 import { announceFlow, renderSummary, renderSymptoms, renderWarnings } from "./summaryLines.ts"
 import { indent } from "./table.ts"
 
 type StatusAddress = { readonly url: URL } | { readonly file: string }
-type StatusArgs = StatusAddress & { readonly json: boolean; readonly watch: boolean }
+type StatusArgs = StatusAddress & { readonly json: boolean; readonly watch: boolean; readonly flow?: string }
 
 const DEFAULT_URL = "http://127.0.0.1:8080"
 
@@ -117,6 +126,26 @@ export const fetchStatus = Effect.fnUntraced(function*(
   )
   return { text, status }
 })
+
+type FetchedStatus = Effect.Success<ReturnType<typeof fetchStatus>>
+
+/** Keeps a flow and its reverse flow. The text keeps the fields that only a later release knows. */
+export const selectFlow =
+  (name: string | undefined) => (fetched: FetchedStatus): Effect.Effect<FetchedStatus, StatusError> => {
+    if (name === undefined) return Effect.succeed(fetched)
+    const { status, text } = fetched
+    const isSelected = (flow: { readonly name: string }) => flow.name === name || flow.name === name + REVERSE_SUFFIX
+    if (!status.flows.some(isSelected)) {
+      const names = status.flows.map((flow) => flow.name)
+      const what = `the service runs no flow "${name}"; it runs ${listFirst(names, 10)}${suggest(name, names)}`
+      return Effect.fail(new StatusError({ what }))
+    }
+    const raw = JSON.parse(text) as StatusInput
+    return Effect.succeed({
+      status: { ...status, flows: status.flows.filter(isSelected) },
+      text: `${JSON.stringify({ ...raw, flows: raw.flows.filter(isSelected) }, null, 2)}\n`
+    })
+  }
 
 // Each flow's details.
 
@@ -323,6 +352,15 @@ const formatFailover = (flow: FlowStatus, detail: Detail): ReadonlyArray<string>
   ]
 }
 
+const formatContact = ({ contacts, offline }: FlowStatus, wallMs: number): ReadonlyArray<string> => {
+  if (offline === undefined) return []
+  const at = contacts?.find(({ cluster }) => cluster === offline.cluster)?.at ?? null
+  const when = at === null
+    ? "has not responded to this process"
+    : `last responded at ${formatMoment(Date.parse(at), wallMs)}`
+  return [`contact    "${offline.cluster}" ${when}`]
+}
+
 /** Nothing for a lone process. */
 const formatProcesses = ({ processes }: FlowStatus, detail: Detail): ReadonlyArray<string> => {
   if (processes === undefined) {
@@ -338,22 +376,18 @@ const formatProcesses = ({ processes }: FlowStatus, detail: Detail): ReadonlyArr
   ]
 }
 
-type SummarizedFlow = FlowStatus & { readonly summary: SummaryStatus }
-
-/** After `reverse`, both directions see an outage, but only one of them can fail over. */
-const hasTopics = (flow: FlowStatus): boolean => !hasNoTopics(flow)
-
 const renderFlow = (flow: SummarizedFlow, detail: Detail, wallMs: number, isFirst: boolean): string => {
   const heading = `${flow.name}  ${flow.source} -> ${flow.target}`
   if (detail !== "full" && !isFirst && !hasTopics(flow) && flow.summary.causes.length === 0) {
     return `${heading}  has no topics in this direction`
   }
   const lines = [
-    ...renderSummary(flow.summary, detail, wallMs),
+    ...renderSummary(flow.summary, detail, wallMs, flow.isFailoverDisabled),
     "",
     ...renderSymptoms(flow.summary, detail),
     ...renderWarnings(flow.summary, detail),
-    `state      ${flow.state} (since ${flow.since})`,
+    `state      ${flow.offline === undefined ? flow.state : "offline"} (since ${flow.offline?.since ?? flow.since})`,
+    ...formatContact(flow, wallMs),
     ...formatFailover(flow, detail),
     ...guaranteeLines(flow.guarantee, "not known yet"),
     `group      ${flow.mode}, ${pluralize(flow.lanes, "member")}`,
@@ -377,14 +411,14 @@ const renderFlow = (flow: SummarizedFlow, detail: Detail, wallMs: number, isFirs
   return `${heading}\n${indent(lines.join("\n"))}`
 }
 
-const rankFlow = ({ summary: { causes: [worst], isPromoted } }: SummarizedFlow): number =>
-  worst === undefined ? Number(isPromoted) : worst.severity === "warning" ? 2 : 3
-
 /** One sentence for each flow that does not simply run, the worst first. */
 const makeHeadlines = (flows: ReadonlyArray<SummarizedFlow>): ReadonlyArray<string> => {
   const lines = flows.flatMap(({ name, state, summary }) => announceFlow(name, state, summary))
   return lines.length === 0 ? ["Every flow is running."] : lines
 }
+
+/** What fits two screens. The worst flow's details take half of that. */
+const TABLE_ROWS = 80
 
 export const renderStatus = (document: StatusDocument, detail: Detail = "full"): string => {
   const { service, startedAt, uptimeSeconds } = document
@@ -392,18 +426,25 @@ export const renderStatus = (document: StatusDocument, detail: Detail = "full"):
   const flows = document.flows.map((flow) =>
     escapeStrings({ ...flow, summary: flow.summary ?? inferSummary(document, flow) })
   )
-    .toSorted((a, b) => rankFlow(b) - rankFlow(a) || Number(hasTopics(b)) - Number(hasTopics(a)))
+    .toSorted(compareFlows)
+  const hasTable = flows.length > MAX_UNTABULATED
+  const detailed = hasTable && detail !== "full" ? flows.filter(findTrouble).slice(0, 1) : flows
   const top = [
-    ...makeHeadlines(flows),
+    ...hasTable ? announceFlows(flows) : makeHeadlines(flows),
     escapeStrings(`${service.name} ${service.version}, up for ${number(uptimeSeconds)} s`)
   ]
-  const hint = pointToReference(flows.flatMap(({ control = [], failover }) => [
+  const hint = pointToReference(detailed.flatMap(({ control = [], failover }) => [
     ...failover?.findings ?? [],
     ...control.flatMap(({ reasonDetails = [] }) => reasonDetails)
   ]))
-  return `${
-    [top.join("\n"), ...flows.map((flow, n) => renderFlow(flow, detail, wallMs, n === 0)), ...hint].join("\n\n")
-  }\n`
+  const sections = [
+    top.join("\n"),
+    ...hasTable ? [renderFlowTable(flows, wallMs, detail, detailed.length === 0 ? TABLE_ROWS : TABLE_ROWS / 2)] : [],
+    ...detailed.map((flow, n) => renderFlow(flow, detail, wallMs, n === 0)),
+    ...detailed.length < flows.length ? ["To see the details of a flow, add --flow NAME."] : [],
+    ...hint
+  ]
+  return `${sections.join("\n\n")}\n`
 }
 
 // With --watch, the command redraws a terminal and restores it on exit. Otherwise it prints each status after the previous one. If the
@@ -487,11 +528,12 @@ export const watchStatus = (
 }
 
 const runStatus = Effect.fnUntraced(function*(args: WithAll<StatusArgs>, io: CommandIo) {
-  const url = "url" in args ? args.url : locateService(yield* loadFile(args.file, io))
+  const url = "url" in args ? args.url : locateService(yield* loadFile(args.file, io, args.flow))
   if (typeof url === "string") return yield* new UsageError({ what: url })
   const audience = findAudience(args, io)
-  if (args.watch) return yield* watchStatus(fetchStatus(url), args.json, io, audience)
-  const fetch = inStep("waiting for the service")(fetchStatus(url))
+  const read = Effect.flatMap(fetchStatus(url), selectFlow(args.flow))
+  if (args.watch) return yield* watchStatus(read, args.json, io, audience)
+  const fetch = inStep("waiting for the service")(read)
   const exit = yield* Effect.exit(showProgress((line) => printError(io, line))(fetch))
   if (Exit.isFailure(exit)) return reportFailure(exit.cause, io)
   const { status: document, text } = exit.value
@@ -504,14 +546,19 @@ export const statusCommand = defineCommand({
   text: "show the live state of a running service",
   options: {
     url: { value: "URL", text: "the address of the service (default: that of FILE, or http://127.0.0.1:8080)" },
+    flow: FLOW_OPTION,
     watch: { value: null, text: "refresh until Ctrl+C" },
     all: ALL_OPTION,
     json: { value: null, text: "print one JSON document; with --watch, one per line" }
   },
-  parse: (options, positionals): StatusArgs => ({
-    ...parseStatusAddress(options, positionals),
-    json: options.has("json"),
-    watch: options.has("watch")
-  }),
+  parse: (options, positionals): StatusArgs => {
+    const flow = options.text("flow")
+    return {
+      ...parseStatusAddress(options, positionals),
+      json: options.has("json"),
+      watch: options.has("watch"),
+      ...flow !== null && { flow }
+    }
+  },
   run: runStatus
 })

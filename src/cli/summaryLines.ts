@@ -52,8 +52,13 @@ const renderCauses = (summary: SummaryStatus, detail: Detail, wallMs: number): R
   ]
 }
 
-export const renderSummary = (summary: SummaryStatus, detail: Detail, wallMs: number): ReadonlyArray<string> => [
-  renderAnswer("failover", summary.failover),
+export const renderSummary = (
+  summary: SummaryStatus,
+  detail: Detail,
+  wallMs: number,
+  isFailoverDisabled = false
+): ReadonlyArray<string> => [
+  ...isFailoverDisabled ? [] : [renderAnswer("failover", summary.failover)],
   renderAnswer("at risk", summary.loss),
   ...renderCauses(summary, detail, wallMs)
 ]
@@ -92,6 +97,7 @@ export const announceFlow = (name: string, state: string, summary: SummaryStatus
   const { causes: [worst, ...others], isPromoted } = summary
   if (worst === undefined && state !== "running") return [`Flow ${name} is ${state}.`]
   if (worst === undefined) return isPromoted ? [`Flow ${name} has failed over.`] : []
+  if (worst.isOffline === true && others.length === 0) return [`Flow ${name} waits: ${worst.headline}.`]
   const rest = others.length === 0 ? "" : `; and ${pluralize(others.length, "more cause")}`
   return [`Flow ${name} ${isPromoted ? "has failed over" : "needs attention"}: ${worst.headline}${rest}.`]
 }

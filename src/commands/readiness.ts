@@ -1,5 +1,6 @@
 /** The failover check, as `check` reports it. */
 import { Effect } from "effect"
+import { isFailoverDisabled } from "../config/purpose.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
 import { openSession } from "./session/flowSession.ts"
 import type { JudgedFinding } from "../flow/findings/verdict.ts"
@@ -27,10 +28,15 @@ const noteIfNotStarted = (
 const readWithReversibility = Effect.fnUntraced(function*(reader: FlowReader) {
   const { findings, snapshot } = yield* readReadiness(reader)
   const { clusters, flow } = reader
+  if (isFailoverDisabled(flow)) return summarizeUnplanned(snapshot, findings)
   const ofClusters = yield* findIrreversibleClusters(flow, yield* requireKnown(clusters))
   const ofFailback = judgeForFlow(flow, [...findIrreversible(flow), ...ofClusters])
   return noteIfNotStarted(snapshot, summarizeUnplanned(snapshot, [...findings, ...ofFailback]))
 })
+
+/** Without a failover, there is no command for a finding to stop. */
+const toReported = (finding: JudgedFinding): JudgedFinding =>
+  finding.outcome === "stops" ? { ...finding, outcome: "reported" } : finding
 
 /** Also reports whether the flow could fail back. A failure is a finding too. */
 export const readFindings = (
@@ -42,6 +48,9 @@ export const readFindings = (
     Effect.flatMap((session) => readWithReversibility({ ...session.reader, isTakenOver })),
     Effect.scoped,
     Effect.catch((error) =>
-      Effect.succeed(judgeForFlow(flow, [toUnchecked(flow, "whether the flow can fail over", error)]))
-    )
+      Effect.succeed(judgeForFlow(flow, [
+        toUnchecked(flow, isFailoverDisabled(flow) ? "the copies" : "whether the flow can fail over", error)
+      ]))
+    ),
+    Effect.map((findings) => isFailoverDisabled(flow) ? findings.map(toReported) : findings)
   )

@@ -30,7 +30,7 @@ export const DEFAULT_EXCLUDES = ["mm2.*\\.internal", ".*\\.replica", "__.*"]
 export const TOPIC_NAME = /^(?!\.{1,2}$)[a-zA-Z0-9._-]{1,249}$/
 const TOPIC_ALLOWED = "a topic name (1 to 249 letters, digits, dots, underscores and hyphens)"
 const NAME = /\S/
-const REVERSE_SUFFIX = ".reverse"
+export const REVERSE_SUFFIX = ".reverse"
 const MAX_INT = 2_147_483_647
 
 const clusterAlias = (end: "source" | "target", about: string) =>

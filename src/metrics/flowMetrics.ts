@@ -146,6 +146,8 @@ const build = (
   const setBrokerProblems = replacing("onceover_broker_problems")
   const setInfo = replacing("onceover_flow_info")
   const setClustersDown = replacing("onceover_cluster_down")
+  const setContacts = replacing("onceover_last_contact_timestamp_seconds")
+  const setSites = replacing("onceover_cluster_is_site")
   const setGuarantee = replacing("onceover_guarantee")
   const setTopicStates = replacing("onceover_topic_state")
   const setGroupLags = replacing("onceover_group_behind_records")
@@ -224,6 +226,12 @@ const build = (
     /** Replaces the states of the flow's clusters. One whose state is unknown is left out. */
     clusterStates: (states: ReadonlyArray<ClusterState>) =>
       setClustersDown(states.map(({ cluster, isDown, role }) => [{ cluster, role }, Number(isDown)])),
+    /** Replaces the times at which the clusters last responded. */
+    contacts: (contacts: ReadonlyArray<{ readonly cluster: string; readonly atMs: number | null }>) =>
+      setContacts(contacts.flatMap(({ atMs, cluster }) => atMs === null ? [] : [[{ cluster }, atMs / 1000] as const])),
+    /** Replaces the kinds of the clusters of a flow that has no failover. */
+    sites: (clusters: ReadonlyArray<{ readonly cluster: string; readonly isSite: boolean }>) =>
+      setSites(clusters.map(({ cluster, isSite }) => [{ cluster }, Number(isSite)])),
     /** Adds throttle time. The cluster's series exists from the first call. */
     throttled: (cluster: string, seconds: number) => throttles.get(cluster).add(seconds),
     /** Counts the changes of one pass of a control task. */
@@ -243,11 +251,11 @@ const build = (
     /** The last argument of `groups`. */
     groupStates: () => groupStates,
     /** Replaces the result of the failover check. Null while it is unknown. */
-    failover: (status: Pick<FailoverStatus, "ready" | "findings"> | null) => {
+    failover: (status: Pick<FailoverStatus, "ready" | "findings"> | null, isFailoverDisabled = false) => {
       // An accepted finding is a note, while others of its code are not.
       const labels = (status?.findings ?? []).map(({ code, severity }) => ({ code, severity }))
       const bySeries = Map.groupBy(labels, ({ code, severity }) => `${code} ${severity}`)
-      setReady(status === null ? [] : [[{}, Number(status.ready)]])
+      setReady(status === null || isFailoverDisabled ? [] : [[{}, Number(status.ready)]])
       setFindings([...bySeries.values()].map((same) => [same[0] ?? {}, same.length]))
     },
     secondsAtRisk: (seconds: number | null) => setAtRisk(seconds === null ? [] : [[{}, seconds]]),

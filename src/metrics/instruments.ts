@@ -160,7 +160,7 @@ export const INSTRUMENTS = {
     ["group"]
   ),
   onceover_failover_ready: gauge(
-    "1 if the flow is ready to fail over, 0 otherwise. The failover check does not compare the clusters' records. Every process reports the leader's result. The metric is absent until the first check after a start or a command, and for up to a minute after an outage of the source."
+    "1 if the flow is ready to fail over, 0 otherwise. The failover check does not compare the clusters' records. Every process reports the leader's result. The metric is absent until the first check after a start or a command, and for up to a minute after an outage of the source. A flow with failover.enabled: false never has it."
   ),
   onceover_failover_findings: gauge(
     "Number of findings in the last failover check, by code and severity. /status gives their messages and remedies.",
@@ -183,6 +183,14 @@ export const INSTRUMENTS = {
   onceover_cluster_down: gauge(
     "1 if every broker of the cluster is unreachable or silent for this process, 0 otherwise. The role label is source or target. While a flow cannot connect, only a cluster with a broker problem has a series.",
     ["cluster", "role"]
+  ),
+  onceover_last_contact_timestamp_seconds: gauge(
+    "When a broker of the cluster last responded to the flow in this process, in seconds since 1970. It is updated every 5 seconds. If none has since the process started, the series has the time of the source's last stored lag, or is absent.",
+    ["cluster"]
+  ),
+  onceover_cluster_is_site: gauge(
+    "1 if the cluster is a site, whose outage is ordinary, and 0 if it is the centre. Only a flow with failover.enabled: false has this metric.",
+    ["cluster"]
   ),
   onceover_flow_info: gauge("Always 1. The labels are the aliases of the flow's clusters.", ["source", "target"]),
   onceover_flow_running: gauge("1 while the flow is running, 0 otherwise. /status reports why a flow is not running."),

@@ -23,6 +23,8 @@ const SCRIPTS = [
   "main.js",
   "overall.js",
   "flow.js",
+  "flowRows.js",
+  "flowTable.js",
   "summary.js",
   "advice.js",
   "migration.js",

@@ -151,6 +151,16 @@ export class FlowStatus extends Schema.Class<FlowStatus>("FlowStatus")({
   reasonDetail: Schema.optionalKey(AdviceStatus),
   /** The flow is blocked only in other processes, so this one is ready. */
   isBlockedElsewhere: Schema.optionalKey(Schema.Boolean),
+  /** The file has `failover.enabled: false`. `failover` then has only the findings about the copies and the service. */
+  isFailoverDisabled: Schema.optionalKey(Schema.Boolean),
+  /** The site of such a flow, while none of its brokers responds. `since` is in ISO 8601. */
+  offline: Schema.optionalKey(Schema.Struct({ cluster: Schema.String, since: Schema.String })),
+  /** Its site may be going offline or returning, so its state does not make the process unready yet. */
+  isSettling: Schema.optionalKey(Schema.Boolean),
+  /** When each cluster last responded, in ISO 8601. Null if that is unknown. Absent in older versions. */
+  contacts: Schema.optionalKey(
+    Schema.Array(Schema.Struct({ cluster: Schema.String, at: Schema.NullOr(Schema.String) }))
+  ),
   /** When the flow entered this state, in ISO 8601. */
   since: Schema.String,
   lanes: Schema.Int,
@@ -200,10 +210,16 @@ export interface Readiness {
   readonly reasons: ReadonlyArray<string>
 }
 
-/** The service is ready if every flow is running in this process. */
-export const readiness = (status: StatusInput): Readiness => {
-  const reasons = status.flows
-    .filter((flow) => flow.state !== "running" && flow.isBlockedElsewhere !== true)
+/**
+ * The service is ready if every flow is running in this process, or waits for its site. If no flow runs and several sites seem
+ * offline, the fault is more likely this process's network, and a rolling update must not spread it.
+ */
+export const readiness = ({ flows }: StatusInput): Readiness => {
+  const stopped = flows.filter((flow) => flow.state !== "running" && flow.isBlockedElsewhere !== true)
+  const offline = new Set(flows.flatMap((flow) => flow.offline?.cluster ?? []))
+  const isExcusable = offline.size === 1 ||
+    flows.some((flow) => flow.offline === undefined && ["running", "blocked"].includes(flow.state))
+  const reasons = stopped.filter((flow) => !isExcusable || (flow.offline === undefined && flow.isSettling !== true))
     .map((flow) => `flow ${flow.name} is ${flow.state}${flow.reason === null ? "" : `: ${flow.reason}`}`)
   return { ready: reasons.length === 0, reasons }
 }

@@ -10,6 +10,8 @@ export const CauseStatus = Schema.Struct({
   since: Schema.NullOr(Schema.String),
   /** The process had only just started then. */
   mayBeOlder: Schema.Boolean,
+  /** It is the outage of a site, which is an ordinary state. */
+  isOffline: Schema.optionalKey(Schema.Boolean),
   /** The error or finding that describes it best. */
   evidence: Schema.NullOr(AdviceStatus),
   /** The other errors and findings that follow from it. */

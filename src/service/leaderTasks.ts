@@ -22,7 +22,7 @@ import { toSelectIntact } from "../truncation/intactLogs.ts"
 /** Keeps a control topic that the target rejects in the status and the metrics of each process that it affects. */
 const reportControlTopic = Effect.gen(function*() {
   const reason = (yield* Control).controlLog.problem()
-  const message = `commands such as pause and promote cannot reach the flow: ${reason}`
+  const message = `commands such as pause and skip cannot reach the flow: ${reason}`
   const { state } = yield* Flow
   state.problems.report(CONTROL_TOPIC, reason === null ? [] : [{ message, cause: { cluster: "target" } }])
 }).pipe(Effect.repeat(Schedule.spaced("5 seconds")))

@@ -1,6 +1,7 @@
 /** Connects the periodic failover check to the flow's connections and offset map, and its result to /status, the metrics and the log. */
 import { Clock, Effect } from "effect"
 import { adviseReload } from "../config/noFile.ts"
+import { isFailoverDisabled } from "../config/purpose.ts"
 import { locateClients } from "../failover/locations.ts"
 import type { FlowReader } from "../failover/reader.ts"
 import { judgeForFlow, makeReadinessCheck } from "../failover/readiness.ts"
@@ -76,7 +77,8 @@ const makeCheck = Effect.gen(function*() {
     // The check only reports, so not even a bug in it may stop the mirror.
     Effect.catchDefect((defect) => Effect.fail(new Unavailable({ what: String(defect) }))),
     Effect.catch(({ message }) => {
-      const failure = makeFinding("step-failed", aboutFlow(flow.name), `the failover check failed: ${message}`)
+      const check = isFailoverDisabled(flow) ? "the check of the copies" : "the failover check"
+      const failure = makeFinding("step-failed", aboutFlow(flow.name), `${check} failed: ${message}`)
       return Effect.succeed({ findings: judgeForFlow(flow, [failure]), locations: null })
     })
   )
@@ -126,7 +128,7 @@ export const watchReadiness = Effect.gen(function*() {
     hasOutage: (wallMs) => state.listStale(wallMs).length + source.problems().length + target.problems().length > 0,
     publish: (status) => {
       state.setFailover(status)
-      metrics.failover(status)
+      metrics.failover(status, isFailoverDisabled(flow))
     }
   })
 })

@@ -154,9 +154,9 @@ export const planConfigs = Effect.fnUntraced(function*(options: ConfigPlanOption
 })
 
 export const HOLD_REASONS: Readonly<Record<HeldChange["cause"], string>> = {
-  "target changed": "it was changed on the standby since the last sync",
+  "target changed": "it was changed on the target since the last sync",
   "origin unknown": "no earlier sync has stored which cluster changed it",
-  "deletes records": "that could delete records that only the standby has"
+  "deletes records": "that could delete records that only the target has"
 }
 
 /** They have the code and the subject of the failover check's findings, so that the summary shows each once. */

@@ -137,7 +137,9 @@ describe("the alerts and the dashboard", () => {
       return [...expr.matchAll(/code!~"(.*?)"/g)].flatMap(([, codes = ""]) => codes.split("|"))
     }
     const codes = FINDING_CODES.filter((code) => CATALOG[code].kind !== "run")
-    assert.sameMembers(listLeftOut("OnceoverFailoverRisk"), codes.filter((code) => CATALOG[code].isChosen))
+    for (const alert of ["OnceoverFailoverRisk", "OnceoverFinding"]) {
+      assert.sameMembers(listLeftOut(alert), codes.filter((code) => CATALOG[code].isChosen))
+    }
     assert.sameMembers(
       listLeftOut("OnceoverCannotFailOver"),
       codes.filter((code) => CATALOG[code].isChosen || CATALOG[code].leavesReady)

@@ -216,3 +216,42 @@ export const MIGRATING: Flow = flow("migration", {
   groups: teams.slice(9).map(({ group }) => ({ group, ready: true, behindRecords: 0, partitions: { synced: 15 } })),
   partitions: teamTopics.flatMap(({ topic }, n) => [0, 1, 2].map((p) => partition(topic, p, { lag: n > 140 ? n : 0 })))
 })
+
+const toTime = (secondsAgo: number): string => new Date(NOW_MS - secondsAgo * 1000).toISOString()
+
+const makeShopFlow = (n: number, kind: "sales" | "prices"): Flow => {
+  const shop = `shop-${n}`
+  const [source, target] = kind === "sales" ? [shop, "centre"] : ["centre", shop]
+  const silentSeconds = n === 17 ? 2_700 : n === 64 ? 400 : 2
+  const lagSeconds = kind === "sales" && n === 88 ? 240 : 0
+  const running = flow(`${kind}-${n}`, {
+    source,
+    target,
+    isFailoverDisabled: true,
+    contacts: [source, target].map((cluster) => ({ cluster, at: toTime(cluster === shop ? silentSeconds : 1) })),
+    lagSeconds,
+    topics: [{ topic: kind, state: "mirroring" }],
+    partitions: [partition(kind, 0, { lag: lagSeconds * 50, lagSeconds })]
+  })
+  if (kind === "sales" && n === 42) {
+    const stuck = partition(kind, 0, { lag: 310, state: "blocked", reason: "offset 7 is too large" })
+    return { ...running, state: "blocked", lagSeconds: 95, partitions: [stuck] }
+  }
+  if (silentSeconds === 2) return running
+  const offline = { cluster: shop, since: toTime(silentSeconds) }
+  const stopped = {
+    ...running,
+    offline,
+    lagSeconds: null,
+    partitions: [partition(kind, 0, { lag: null, lastKnownLag: 3 })]
+  }
+  const headline = `"${shop}" is offline`
+  const cause = { severity: "warning", headline, since: offline.since, mayBeOlder: false, isOffline: true } as const
+  const causes = [{ ...cause, evidence: null, symptoms: [] }]
+  return { ...stopped, summary: { ...inferSummary(status(stopped), stopped), causes } }
+}
+
+/** Two flows for each of 100 shops. Shop 42 is blocked, shop 88 lags, and shops 17 and 64 are offline. */
+export const SHOPS: StatusInput = status(
+  ...Array.from({ length: 100 }, (_, n) => [makeShopFlow(n + 1, "sales"), makeShopFlow(n + 1, "prices")]).flat()
+)

@@ -4,7 +4,7 @@ import { APPLICATION, STATE } from "../kinds.ts"
 
 export const CONFIG_FINDINGS = {
   "config-not-synced": {
-    ...STATE,
+    ...APPLICATION,
     severity: "risk",
     accept: { flag: true, file: "topic" },
     headline: ({ target, topics }) => `a config of ${topics} is not synced to "${target}"`,
@@ -14,7 +14,7 @@ export const CONFIG_FINDINGS = {
       "A topic config could not be copied to the standby. The standby rejects the value, onceover may not change the config, or the topic is paused. After a failover, the topic could delete or reject records that it keeps or accepts today. Fix the cause, or set the config with the printed command."
   },
   "config-conflict": {
-    ...STATE,
+    ...APPLICATION,
     severity: "risk",
     accept: { flag: true, file: "topic" },
     headline: ({ topics }) => `the clusters disagree on a config of ${topics}`,
@@ -24,7 +24,7 @@ export const CONFIG_FINDINGS = {
       "After `reverse`, a topic config differs between the clusters. Either it was changed on the standby, or onceover cannot determine where it was changed. onceover overwrites neither value. The finding prints two commands, so run the one that sets the value that you want."
   },
   "config-deletes-records": {
-    ...STATE,
+    ...APPLICATION,
     severity: "risk",
     accept: { flag: true, file: "topic" },
     followsRecreation: true,
@@ -35,20 +35,20 @@ export const CONFIG_FINDINGS = {
       "A topic config of the primary would delete records that only the standby has. The topic was recreated, truncated or restored on the primary, or clients have written to it on the standby, as they have before a `reverse`. It now has a shorter retention or another cleanup policy on the primary, and onceover waits until they have expired. The first printed command gives the primary the standby's value. If you do not need the records, run the second."
   },
   "config-pending": {
-    ...STATE,
+    ...APPLICATION,
     severity: "note",
     resolvedBy: "reverse",
     about:
       "A topic config or partition count has changed since the last sync. The next sync applies the change, and so does a planned `promote`."
   },
   "config-differs": {
-    ...STATE,
+    ...APPLICATION,
     severity: "note",
     about:
       "A topic config stays different on the two clusters: the file excludes or pins it, the clusters have different defaults, or it is a limit that onceover never lowers. If your applications depend on it, set it on the standby."
   },
   "partitions-differ": {
-    ...STATE,
+    ...APPLICATION,
     severity: "risk",
     accept: { flag: true, file: "topic" },
     followsRecreation: true,

@@ -19,7 +19,7 @@ export const FLOW_FINDINGS = {
     accept: { flag: true, file: false },
     follows: ["source", "target"],
     followsDenial: true,
-    headline: () => "something that a failover needs could not be checked",
+    headline: () => "a part of the flow could not be checked",
     remedy: "Fix that cause. If the mirror lacks an ACL, check --print-acls prints the grants",
     about:
       "onceover could not read something that it compares, usually because its principal lacks an ACL. The message says what and why. Grant the ACL, or compare that part yourself."

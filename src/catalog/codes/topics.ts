@@ -168,7 +168,7 @@ export const TOPIC_FINDINGS = {
       "The target has no copy of a topic that the file selects. The copy was deleted, the flow could not create it, or the mirror may not DESCRIBE it."
   },
   "taken-for-heartbeats": {
-    ...STATE,
+    ...APPLICATION,
     severity: "risk",
     accept: { flag: true, file: "topic" },
     headline: ({ topics }) => `a failover leaves out ${topics} as heartbeats`,

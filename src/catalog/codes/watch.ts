@@ -5,6 +5,7 @@ import { STATE, STRANDED } from "../kinds.ts"
 export const WATCH_FINDINGS = {
   "records-on-standby": {
     ...STRANDED,
+    isForFailover: true,
     severity: "problem",
     accept: { flag: false, file: false },
     countsForeignRecords: true,
@@ -18,7 +19,7 @@ export const WATCH_FINDINGS = {
     severity: "note",
     readiness: "not planned",
     about:
-      "The flow only collects records, as `failover.enabled` says or its other settings show. `check` and the service therefore leave out the warnings about moving applications. `plan` reports them."
+      "The flow only collects records, as its settings show. `check` and the service therefore leave out the warnings about moving applications. `plan` reports them. To rule a failover out, set `failover.enabled: false`."
   },
   "flow-not-started": {
     ...STATE,

@@ -7,12 +7,13 @@ import type { MissingAcl } from "../../acls/missingAcls.ts"
 import { shareClusters } from "../../flow/sharedClusters.ts"
 import { readFindings } from "../readiness.ts"
 import { describeByOutcome, type JudgedFinding, judgeForRun } from "../../flow/findings/verdict.ts"
-import { findDirections } from "../selection.ts"
+import { findDirections, selectFlows } from "../selection.ts"
 import { aboutFlow, type Finding, makeFinding, makeFindings } from "../../flow/findings/finding.ts"
 import { inStep, openStepDetail } from "../progress.ts"
 import { openSession } from "../session/flowSession.ts"
 import { type PreviewOptions, previewStart } from "../session/preview/previewStart.ts"
 import { sourceSettings, targetSettings } from "../../config/clients.ts"
+import { isFailoverDisabled } from "../../config/purpose.ts"
 import { mayMask } from "../../config/transforms.ts"
 import { findFindingIn } from "../../flow/findings/remedy.ts"
 import type { FlowReader } from "../../failover/reader.ts"
@@ -96,6 +97,8 @@ export interface CheckedFlow {
   readonly samples?: ReadonlyArray<SampledRecord>
   /** What `promote` would find. These do not keep the flow from running. Absent unless the flow could be examined. */
   readonly findingDetails?: ReadonlyArray<JudgedFinding>
+  /** The file has `failover.enabled: false`, so `findingDetails` is only about the copies. */
+  readonly isFailoverDisabled?: true
 }
 
 export interface CheckedCluster {
@@ -114,6 +117,8 @@ export interface CheckReport {
 }
 
 export interface CheckOptions extends PreviewOptions {
+  /** Check only the flow of this name, and its two clusters. */
+  readonly flow?: string | null
   /** Also check whether each flow could fail over. */
   readonly checksFailover?: boolean
   /** Called after each flow, to show progress. */
@@ -175,13 +180,17 @@ const checkFlow = (
 /** Checks everything that `run` would use. Never fails: errors are in the report. */
 export const checkService = Effect.fnUntraced(function*(
   config: ResolvedConfig,
-  { checksFailover = false, onFlowChecked = () => {}, ...options }: CheckOptions = {}
+  { checksFailover = false, flow: name = null, onFlowChecked = () => {}, ...options }: CheckOptions = {}
 ): Effect.fn.Return<CheckReport> {
-  const clusters = yield* Effect.forEach([...config.clusters.keys()], (alias) => checkCluster(config, alias), {
+  const selected = name === null ? config.flows : selectFlows(config, name)
+  const aliases = [...config.clusters.keys()].filter((alias) =>
+    name === null || selected.some(({ source, target }) => alias === source || alias === target)
+  )
+  const clusters = yield* Effect.forEach(aliases, (alias) => checkCluster(config, alias), {
     concurrency: "unbounded"
   }).pipe(inStep("connecting"))
   const directions = yield* Effect.forEach(
-    config.flows,
+    selected,
     (flow) =>
       !flow.enabled || flow.opensTopics !== undefined ||
         clusters.some(({ alias, reason }) => alias === flow.target && reason !== null)
@@ -199,7 +208,7 @@ export const checkService = Effect.fnUntraced(function*(
       : {}
     setDetail(`${++done} of ${all.length} flows checked`)
     onFlowChecked()
-    return { ...checked, ...failover }
+    return { ...checked, ...failover, ...isFailoverDisabled(flow) && { isFailoverDisabled: true as const } }
   })
   const flows = yield* shareClusters(Effect.forEach(all, checkOne, { concurrency: 8 }))
   const ok = flows.some((flow) => flow.enabled) && flows.every((flow) => flow.problems.length === 0)

@@ -1,6 +1,7 @@
 /** `onceover check --print-acls`: the `kafka-acls.sh` commands that grant what a file's flows need. Pure. */
 import type { OffsetStore } from "../../config/mm2/offsetStores.ts"
 import { mayReroute } from "../../config/transforms.ts"
+import { findFlow } from "../../config/reverseFlow.ts"
 import type { ResolvedConfig } from "../../config/types.ts"
 import { toToolName } from "../../acls/aclCommands.ts"
 import { UNKNOWN_PRINCIPAL } from "../../acls/openTarget.ts"
@@ -74,8 +75,15 @@ const listWarnings = ({ flows }: ResolvedConfig, grants: ReadonlyArray<PrintedGr
   ]
 }
 
-export const planGrants = (config: ResolvedConfig, stores: ReadonlyArray<OffsetStore> = []): GrantsReport => {
-  const required = config.flows.flatMap((flow) => flow.enabled ? listRequiredGrants(config, flow, stores) : [])
+export const planGrants = (
+  config: ResolvedConfig,
+  stores: ReadonlyArray<OffsetStore> = [],
+  only?: string
+): GrantsReport => {
+  const named = only === undefined ? undefined : findFlow(config, only)
+  // A flow's grants cover both its directions.
+  const flows = named === undefined ? config.flows.filter(({ enabled }) => enabled) : [named.reverses ?? named]
+  const required = flows.flatMap((flow) => listRequiredGrants(config, flow, stores))
   const grants = groupByFields(required, (one) => [one.cluster, one.principal, one.resource]).flatMap((same) => {
     const [{ cluster, principal, resource }] = same
     return groupByFields(dropImplied(same), (one) => [one.patternType, one.operations]).map((alike) => {

@@ -75,7 +75,11 @@ export const reportBrokerProblems = Effect.fnUntraced(function*<A, E, R>(
   let isConnected = false
   const open = yield* OpenCluster
   const openAndWatch: typeof open = (...args) =>
-    Effect.tap(open(...args), (client) => Effect.sync(() => clients.push(client)))
+    Effect.tap(open(...args), (client) => {
+      clients.push(client)
+      state.contacts.watch(client)
+      return Effect.addFinalizer(() => Effect.sync(() => state.contacts.release(client)))
+    })
   const update = Effect.sync(() => {
     const problems = listProblems(clients)
     for (const end of FLOW_ENDS) {

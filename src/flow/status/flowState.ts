@@ -18,6 +18,7 @@ import {
   type ProblemOwner
 } from "./problems.ts"
 import { type FlowReach, UNKNOWN_REACH } from "./reach.ts"
+import { ClusterContacts } from "./contacts.ts"
 import { GroupRates } from "./groupRates.ts"
 import { LeftOutPeriods } from "./leftOut.ts"
 import { type FlowPeers, hasPeers, UNKNOWN_PEERS } from "./peers.ts"
@@ -173,6 +174,9 @@ export class FlowState {
   /** How many brokers each cluster has. */
   readonly brokerCounts = { source: 0, target: 0 }
   reach: FlowReach = UNKNOWN_REACH
+  readonly contacts = new ClusterContacts()
+  /** For a flow with a site: when it was last seen to run unblocked, or to wait for that site. */
+  settledAtMs = -Infinity
   peers: FlowPeers = UNKNOWN_PEERS
   /** This process's status page, if it serves one. */
   url: string | null = null

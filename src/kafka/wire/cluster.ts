@@ -95,6 +95,8 @@ export interface Cluster {
   readonly listUnreached: () => ReadonlyArray<Omit<BrokerProblem, "message">>
   /** When this client last lost touch with the partition's leader, which may have restarted then. A wall-clock time, or 0. */
   readonly findInterruption: (topic: string, partition: number) => number
+  /** When a broker last responded to a request, on the wall clock. Null if none has. */
+  readonly findLastResponse: () => number | null
   /** Whether every broker responds within two seconds, besides the time of a login. The outcome also updates the two lists above. */
   readonly probeBrokers: Effect.Effect<boolean>
   /** How many brokers it knows of: those of the last metadata or, without any, the bootstrap servers. */

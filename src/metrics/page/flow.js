@@ -1,5 +1,5 @@
 /** Renders one flow: its summary, state, effective guarantee, totals, plots and partitions. */
-import { element, setAttribute, setChildren, setText, whenChanged } from "./dom.js"
+import { element, setAttribute, setText, whenChanged } from "./dom.js"
 import { makeGroups } from "./groups.js"
 import { makeMigration } from "./migration.js"
 import { makePartitions } from "./partitions.js"
@@ -206,7 +206,7 @@ export const makeFlow = ({ mode, name }) => {
   const groups = makeGroups(name)
   const guarantee = makeGuarantee()
   const warnings = makeNotes("warning")
-  const notes = makeNotes("failover note")
+  const notes = makeNotes("note")
   const migration = makeMigration(name)
   const control = makeControl()
   const processes = makeProcesses()
@@ -245,9 +245,10 @@ export const makeFlow = ({ mode, name }) => {
     node,
     show: (flow, wallMs) => {
       setText(route, `${flow.source} → ${flow.target}, ${flow.mode} group, ${counted(flow.lanes, "lane")}`)
-      setText(state, `${flow.state} for ${span((wallMs - Date.parse(flow.since)) / 1000)}`)
-      setAttribute(state, "class", `pill ${toneOf(flow.state)}`)
-      summary.show(flow.summary, wallMs)
+      const shown = flow.offline === undefined ? flow : { state: "offline", since: flow.offline.since }
+      setText(state, `${shown.state} for ${span((wallMs - Date.parse(shown.since)) / 1000)}`)
+      setAttribute(state, "class", `pill ${toneOf(shown.state)}`)
+      summary.show(flow, wallMs)
       showLimits(flow, limits)
       groups.show(flow)
       guarantee.show(flow.guarantee)
@@ -286,6 +287,3 @@ export const makeFlow = ({ mode, name }) => {
     }
   }
 }
-
-/** @param {HTMLElement} main @param {ReadonlyArray<View>} views */
-export const showFlows = (main, views) => setChildren(main, views.map((view) => view.node))

@@ -1,6 +1,8 @@
 /** The page's entry point. It polls /status and /history and renders them. */
-import { byId, setAttribute, setText } from "./dom.js"
-import { makeFlow, showFlows } from "./flow.js"
+import { byId, element, setAttribute, setChildren, setText } from "./dom.js"
+import { makeFlow } from "./flow.js"
+import { MAX_UNTABULATED } from "./flowRows.js"
+import { makeFlowTable, readSelection } from "./flowTable.js"
 import { clock, span } from "./format.js"
 import { describeOverall, sortFlows } from "./overall.js"
 
@@ -13,6 +15,10 @@ const TIMEOUT_MS = 10_000
 
 /** @type {Map<string, View>} */
 const views = new Map()
+const table = makeFlowTable()
+const back = element("p", { class: "back" }, [element("a", { href: "#flows" }, ["All flows"])])
+/** @type {StatusInput | null} */
+let latest = null
 /** @type {HistoryDocument | null} */
 let history = null
 /** The last screen reader announcement. null before the first state, which is not announced. @type {string | null} */
@@ -29,26 +35,40 @@ const fetchJson = async (path) => {
   return response.json()
 }
 
+/** The flows whose details are shown. With many flows, that is only the one that the address selects. @param {StatusInput} status */
+const listDetailed = (status) =>
+  status.flows.length > MAX_UNTABULATED
+    ? status.flows.filter(({ name }) => name === readSelection())
+    : sortFlows(status)
+
+/** @param {StatusInput} status */
+const showFlows = (status) => {
+  const wallMs = Date.parse(status.startedAt) + status.uptimeSeconds * 1000
+  const detailed = listDetailed(status)
+  for (const name of views.keys()) if (!detailed.some((flow) => flow.name === name)) views.delete(name)
+  const cards = detailed.map((flow) => {
+    const view = views.get(flow.name) ?? makeFlow(flow)
+    views.set(flow.name, view)
+    if (history !== null) view.plot(history, wallMs)
+    view.show(flow, wallMs)
+    return view.node
+  })
+  const isTabulated = status.flows.length > MAX_UNTABULATED
+  if (isTabulated && cards.length === 0) table.show(status.flows, wallMs)
+  setChildren(byId("flows"), !isTabulated ? cards : cards.length === 0 ? [table.node] : [back, ...cards])
+  byId("reference").hidden = detailed.every(({ failover }) => (failover?.findings.length ?? 0) === 0)
+}
+
 /** @param {StatusInput} status */
 const show = (status) => {
-  const wallMs = Date.parse(status.startedAt) + status.uptimeSeconds * 1000
   const { label, text, tone } = describeOverall(status)
   setText(byId("service"), `${status.service.version}, up for ${span(status.uptimeSeconds)}`)
   setText(byId("overall"), label ?? text)
   setAttribute(byId("overall"), "class", `pill ${tone}`)
   document.title = tone === "good" ? "onceover" : `${text} · onceover`
-  const names = new Set(status.flows.map((flow) => flow.name))
-  for (const name of views.keys()) if (!names.has(name)) views.delete(name)
-  const shown = sortFlows(status).map((flow) => {
-    const view = views.get(flow.name) ?? makeFlow(flow)
-    views.set(flow.name, view)
-    if (history !== null) view.plot(history, wallMs)
-    view.show(flow, wallMs)
-    return view
-  })
-  showFlows(byId("flows"), shown)
-  byId("reference").hidden = status.flows.every(({ failover }) => (failover?.findings.length ?? 0) === 0)
-  announce(status.flows.map((flow) => `${flow.name} is ${flow.state}`).join(", "))
+  showFlows(status)
+  const states = status.flows.map((flow) => `${flow.name} is ${flow.state}`)
+  announce(states.length > MAX_UNTABULATED ? text : states.join(", "))
 }
 
 /** Announces only changes, because an announcement interrupts the screen reader. @param {string} message */
@@ -76,9 +96,10 @@ const showConnection = (isResponding) => {
 
 const refresh = async () => {
   try {
-    const [status, past] = await Promise.all([fetchJson("status"), fetchJson("history")])
-    history = /** @type {HistoryDocument} */ (past)
-    show(/** @type {StatusInput} */ (status))
+    latest = /** @type {StatusInput} */ (await fetchJson("status"))
+    // The table has no plots, and the history of many flows is large.
+    if (listDetailed(latest).length > 0) history = /** @type {HistoryDocument} */ (await fetchJson("history"))
+    show(latest)
     updatedAtMs = Date.now()
     showConnection(true)
   } catch {
@@ -93,5 +114,15 @@ const poll = async () => {
 }
 document.addEventListener("visibilitychange", () => {
   if (!document.hidden) void refresh()
+})
+window.addEventListener("hashchange", ({ oldURL }) => {
+  if (latest === null || latest.flows.length <= MAX_UNTABULATED) return
+  showFlows(latest)
+  if (readSelection() === null) table.focus(readSelection(new URL(oldURL)) ?? "")
+  else {
+    byId("flows").focus()
+    window.scrollTo(0, 0)
+    void refresh()
+  }
 })
 void poll()

@@ -66,7 +66,7 @@ export const makeMigration = (name) => {
     node,
     show: (/** @type {Flow} */ flow) => {
       const { failover = null, source, target } = flow
-      if (failover === null || failover.topics.length === 0) return details.remove()
+      if (failover === null || failover.topics.length === 0 || flow.isFailoverDisabled) return details.remove()
       if (details.parentNode === null) node.append(details)
       const items = [...failover.topics, ...failover.groups]
       const moved = countMoved(items)

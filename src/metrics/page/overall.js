@@ -4,10 +4,16 @@
 
 export const TONES = { problem: "bad", warning: "warn", ok: "good", unknown: "idle" }
 
-/** @param {StatusInput["flows"][number]} flow */
-const rankFlow = ({ summary }) => {
-  const worst = summary?.causes[0]
-  return worst === undefined ? 0 : worst.severity === "warning" ? 1 : 2
+/** @typedef {StatusInput["flows"][number]} Flow */
+
+/** The worst cause that someone should act on. @param {Flow} flow */
+export const findTrouble = ({ summary }) => summary?.causes.find(({ isOffline }) => isOffline !== true)
+
+/** @param {Flow} flow */
+const rankFlow = (flow) => {
+  const trouble = findTrouble(flow)
+  if (trouble !== undefined) return trouble.severity === "warning" ? 3 : 4
+  return flow.offline !== undefined ? 2 : Number(flow.state !== "running")
 }
 
 /**
@@ -16,21 +22,27 @@ const rankFlow = ({ summary }) => {
  */
 const hasTopics = ({ topics }) => topics?.length !== 0
 
-/** The worst first. @param {StatusInput} status */
-export const sortFlows = ({ flows }) =>
-  flows.toSorted((a, b) => rankFlow(b) - rankFlow(a) || Number(hasTopics(b)) - Number(hasTopics(a)))
+/** The worst first. @param {Flow} a @param {Flow} b */
+export const compareFlows = (a, b) => rankFlow(b) - rankFlow(a) || Number(hasTopics(b)) - Number(hasTopics(a))
+
+/** @param {StatusInput} status */
+export const sortFlows = ({ flows }) => flows.toSorted(compareFlows)
 
 /** @param {StatusInput} status */
 export const describeOverall = (status) => {
   const { flows } = status
   if (flows.length === 0) return { text: "no flows", tone: "idle" }
-  const causes = sortFlows(status).flatMap(({ summary }) => summary?.causes[0] ?? [])
+  const causes = sortFlows(status).flatMap((flow) => findTrouble(flow) ?? [])
   const [worst] = causes
   if (worst !== undefined) {
     const isShared = causes.every(({ headline }) => headline === worst.headline)
     const text = isShared ? worst.headline : `${causes.length} of ${flows.length} flows need attention`
     // The headline suits the tab's title. On the page, the flow's own line has it.
     return { text, label: isShared ? "needs attention" : text, tone: TONES[worst.severity] }
+  }
+  const sites = [...new Set(flows.flatMap(({ offline }) => offline?.cluster ?? []))]
+  if (sites.length > 0) {
+    return { text: sites.length === 1 ? `"${sites[0]}" is offline` : `${sites.length} sites are offline`, tone: "warn" }
   }
   const passing = flows.find(({ state }) => state !== "running")
   if (passing !== undefined) return { text: passing.state, tone: "idle" }

@@ -49,7 +49,7 @@ const COLUMNS = [
     text: (p) => p.lastKnownLag === undefined ? count(p.lag) : `was ${count(p.lastKnownLag)}`,
     order: number((p) => p.lag ?? p.lastKnownLag ?? null)
   },
-  { title: "Records/s", style: "number", text: (p) => rate(p.rate), order: number((p) => p.rate) },
+  { title: "Records/s", style: "number wide", text: (p) => rate(p.rate), order: number((p) => p.rate) },
   {
     title: "Latency",
     style: "number wide",

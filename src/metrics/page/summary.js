@@ -5,6 +5,7 @@ import { counted, moment } from "./format.js"
 import { TONES } from "./overall.js"
 
 /** @import { AnswerStatus, CauseStatus, SummaryStatus } from "../summaryStatus.ts" */
+/** @import { Flow } from "./overall.js" */
 
 const SHOWN_SYMPTOMS = 50
 
@@ -84,12 +85,12 @@ const makeCauses = () => {
   }
 }
 
-/** @param {string} question */
-const makeAnswer = (question) => {
-  const [verdict, details] = [element("p"), element("p", { class: "details" })]
+const makeAnswer = () => {
+  const [heading, verdict, details] = [element("h3"), element("p"), element("p", { class: "details" })]
   return {
-    node: element("div", { class: "answer" }, [element("h3", {}, [question]), verdict, details]),
-    show: (/** @type {AnswerStatus} */ answer) => {
+    node: element("div", { class: "answer" }, [heading, verdict, details]),
+    show: (/** @type {string} */ question, /** @type {AnswerStatus} */ answer) => {
+      setText(heading, question)
       setAttribute(verdict, "class", `headline ${TONES[answer.severity]}`)
       setText(verdict, capitalize(answer.verdict))
       setText(details, answer.details.join("\n"))
@@ -99,19 +100,20 @@ const makeAnswer = (question) => {
 
 export const makeSummary = () => {
   const causes = makeCauses()
-  const failover = makeAnswer("Would a failover work?")
-  const loss = makeAnswer("What would it lose?")
+  const failover = makeAnswer()
+  const loss = makeAnswer()
   const steps = makeSteps()
-  const answers = element("div", { class: "answers" }, [failover.node, loss.node])
+  const answers = element("div", { class: "answers" })
   const node = element("div", { class: "summary" }, [answers, causes.node, steps.node])
   return {
     node,
-    show: (/** @type {SummaryStatus | undefined} */ summary, /** @type {number} */ wallMs) => {
+    show: (/** @type {Flow} */ { isFailoverDisabled = false, summary }, /** @type {number} */ wallMs) => {
       node.hidden = summary === undefined
       if (summary === undefined) return
       causes.show(summary.causes, wallMs)
-      loss.show(summary.loss)
-      failover.show(summary.failover)
+      loss.show(isFailoverDisabled ? "What is not mirrored yet?" : "What would it lose?", summary.loss)
+      failover.show("Would a failover work?", summary.failover)
+      setChildren(answers, isFailoverDisabled ? [loss.node] : [failover.node, loss.node])
       steps.show(summary.causes.length === 0 ? summary.nextSteps : [])
     }
   }

@@ -78,6 +78,7 @@ const judgePlanned = (facts: SummaryFacts): AnswerStatus => {
 /** `open`: the findings that no outage explains. */
 export const describeProspect = (facts: SummaryFacts, open: ReadonlyArray<Symptom>): AnswerStatus => {
   const { flow, isReachedElsewhere } = facts
+  if (flow.isFailoverDisabled === true) return { severity: "unknown", verdict: "not planned", details: [] }
   if (mirrorsNoTopic(facts)) return { severity: "problem", verdict: "NOT ready: no topic is mirrored", details: [] }
   // A process that has started since the source hid all of the flow's topics has none.
   if (isIdle(flow) && !hasFinding(flow, "source-topic-hidden")) {

@@ -7,6 +7,7 @@ import type { FlowState, LagReading } from "../../flow/status/flowState.ts"
 import { buildStatusDocument } from "../../flow/status/statusDocument.ts"
 import { isCutOff, type ReportedFlow, type SummarizedProblem, type SummaryFacts } from "./facts.ts"
 import { describeWholeFlow, findLeftOut, selectPeerProblems } from "./wholeFlow.ts"
+import { checkSites } from "./sites.ts"
 import { summarizeFlow } from "./summary.ts"
 import { OVERDUE, reportConditions } from "./conditions.ts"
 
@@ -44,9 +45,14 @@ const listShown = (state: FlowState, { control = [], failover }: ReportedFlow): 
   return [...state.blocks, ...others.filter(isShown)]
 }
 
-/** Brings the problems that depend on the time up to date. The store dates them by this call, so make it regularly. */
-export const checkConditions = (handle: ReportedHandle, config: ReportedService["config"], wallMs: number): void =>
+/**
+ * Brings the problems that depend on the time up to date, and returns what /status shows of the flow's clusters. The store dates
+ * the problems by this call, so make it regularly.
+ */
+export const checkConditions = (handle: ReportedHandle, config: ReportedService["config"], wallMs: number) => {
   reportConditions(handle.state, bindCommands(handle, config), wallMs)
+  return checkSites(handle, config.flows, wallMs)
+}
 
 const gatherFacts = (
   handle: ReportedHandle,
@@ -89,9 +95,9 @@ const addOtherProcesses = (own: SummaryFacts, { leftOut, peers }: FlowState): Su
 export const reportStatus = (handles: ReadonlyArray<ReportedHandle>, service: ReportedService): StatusInput => ({
   ...buildStatusDocument([], service),
   flows: handles.flatMap((handle) => {
-    checkConditions(handle, service.config, service.wallMs)
+    const clusters = checkConditions(handle, service.config, service.wallMs)
     return buildStatusDocument([handle], service).flows.map((flow) => {
-      const facts = addOtherProcesses(gatherFacts(handle, flow, service, handles), handle.state)
+      const facts = addOtherProcesses(gatherFacts(handle, { ...flow, ...clusters }, service, handles), handle.state)
       return { ...facts.flow, summary: summarizeFlow(facts) }
     })
   })

@@ -49,8 +49,8 @@ const adviseOnOutage = (facts: SummaryFacts, end: "source" | "target"): Readonly
     ? `the credentials and certificates for "${flow[end]}"`
     : `the brokers of "${flow[end]}" and the network to them`
   const repair = { text: `Check ${what}. Once that is fixed, the flow continues by itself` }
-  if (end === "target" || hasNoTopics(flow) || !isDown(facts, end)) {
-    const test = { text: "To test the connections", command: makeCommand("check", { flow: null }) }
+  if (end === "target" || flow.isFailoverDisabled === true || hasNoTopics(flow) || !isDown(facts, end)) {
+    const test = { text: "To test the connections", command: makeCommand("check") }
     const text =
       `Check the status of another process. If that one can use "${flow.target}", the fault is only this process's`
     return inOrder(...end === "target" && isIsolated(facts) ? [{ text }] : [], repair, test)
@@ -66,6 +66,7 @@ const adviseWithoutCause = (facts: SummaryFacts): ReadonlyArray<Remedy> => {
   const { flow, makeCommand } = facts
   if (isFlowPromoted(flow)) return [{ text: "To see what is left to do", command: makeCommand("plan") }]
   if (isDormant(facts)) return [{ text: "Nothing needs to be done in this direction" }]
+  if (flow.isFailoverDisabled === true) return [{ text: "Nothing needs to be done" }]
   if (flow.failover === null || (flow.failover === undefined && flow.topics?.length === 0 && !isIdle(flow))) {
     return [{ text: "The flow has not checked yet whether it could fail over. Check its status again in a minute" }]
   }
@@ -102,7 +103,7 @@ const adviseOnCause = (facts: SummaryFacts, cause: Cause): ReadonlyArray<RemedyL
   const text = facts.flow.state === "starting"
     ? "Wait for the flow to start. If it does not, then to test the file and both clusters"
     : "To test the file and both clusters"
-  return layOutRemedies([{ text, command: facts.makeCommand("check", { flow: null }) }])
+  return layOutRemedies([{ text, command: facts.makeCommand("check") }])
 }
 
 /** The topics need different choices, and the dry run of `reverse` has what the operator must know to make them. */
@@ -143,6 +144,20 @@ const restateAfterFailover = (facts: SummaryFacts, cause: Cause): Cause => {
   }
 }
 
+/** The outage of a site stops only its own records, and they wait on the source. */
+const restateOffline = ({ flow, makeCommand }: SummaryFacts, cause: Cause): Cause => {
+  if (cause.end === null || flow[cause.end] !== flow.offline?.cluster) return cause
+  const site = `"${flow.offline.cluster}"`
+  const remedyLines = layOutRemedies(inOrder(
+    {
+      text:
+        `The flow continues by itself when ${site} returns. Records wait on "${flow.source}" until its retention deletes them`
+    },
+    { text: `If ${site} should be online, to test the connection`, command: makeCommand("check") }
+  ))
+  return { ...cause, end: null, severity: "warning", headline: `${site} is offline`, isOffline: true, remedyLines }
+}
+
 /** The status page cannot group findings itself. */
 const listNotes = (flow: ReportedFlow): ReadonlyArray<AdviceStatus> => {
   const notes = flow.failover?.findings.filter(({ severity }) => severity === "note") ?? []
@@ -164,7 +179,7 @@ export const summarizeFlow = (facts: SummaryFacts): SummaryStatus => {
   const hasFailedOver = isFlowPromoted(facts.flow)
   // The opposite direction reports the same outage, and only there does it stop anything.
   const causes = found.filter(({ end }) => end === null || !isDormant(facts)).map((cause) =>
-    hasFailedOver ? restateAfterFailover(facts, adviseOnStranded(facts, cause)) : cause
+    hasFailedOver ? restateAfterFailover(facts, adviseOnStranded(facts, cause)) : restateOffline(facts, cause)
   )
     .toSorted((a, b) => Number(a.severity === "warning") - Number(b.severity === "warning"))
     .map((cause) => ({ ...cause, remedyLines: adviseOnCause(facts, cause) }))

@@ -17,6 +17,11 @@ it("a flow that only collects records keeps what stops promote, exposes or loses
   assert.sameMembers(listCodes({ isFailoverEnabled: false }), [...KEPT, "failover-unplanned"])
 })
 
+it("a flow that rules a failover out also drops what would stop one, and has no note about it", () => {
+  const codes = listCodes({ isFailoverEnabled: false, control: { writtenFailoverEnabled: false } })
+  assert.sameMembers(codes, KEPT.filter((code) => code !== "groups-left-behind"))
+})
+
 it("a flow whose applications may move keeps every finding", () => {
   assert.sameMembers(listCodes({ isFailoverEnabled: true }), [...LEFT_OUT, ...KEPT])
 })

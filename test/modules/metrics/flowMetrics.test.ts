@@ -41,6 +41,8 @@ const tellAll = (m: FlowMetrics): void => {
   m.throttled("west", 1.5)
   m.brokerProblems(new Map([["east", []]]))
   m.aliases("east", "west")
+  m.contacts([{ cluster: "east", atMs: 1_000 }])
+  m.sites([{ cluster: "east", isSite: true }])
   m.clusterStates([{ cluster: "east", role: "source", isDown: false }])
   m.controlChanges("settings", 2)
   m.controlProblems("settings", 1)

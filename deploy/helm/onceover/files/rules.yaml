@@ -50,8 +50,14 @@ groups:
         expr: |
           label_replace(onceover:idle:last == 1, "pair", "$1", "flow", "(.+?)([.]reverse)?")
             and on (pair) label_replace(onceover:idle:last == 0, "pair", "$1", "flow", "(.+?)([.]reverse)?")
+      # Exists for the flows with failover.enabled: false, which have their own alerts for an outage. 1 for a site, 0 for the centre.
+      - record: onceover:site
+        expr: |
+          min by (job, flow, cluster) (
+            label_replace(last_over_time(onceover_cluster_is_site[1h]), "cluster", "$1", "exported_cluster", "(.+)")
+          )
       - record: onceover:outage:active
-        expr: onceover:outage unless on (flow) onceover:dormant
+        expr: onceover:outage unless on (flow) onceover:dormant unless on (flow) onceover:site
 
       - alert: OnceoverSourceDown
         expr: |
@@ -73,6 +79,26 @@ groups:
         annotations:
           summary: The target cluster {{ $labels.cluster }} is down, and nothing is mirrored to it.
           description: A failover to it is not possible. The mirror continues by itself when it returns, and this alert ends 5 minutes later.
+          runbook: docs/guides/troubleshooting.md#a-cluster-is-down
+
+      - alert: OnceoverCentreDown
+        expr: |
+          group by (job, cluster) (onceover:outage and on (job, flow, cluster) onceover:site == 0)
+            unless on (job, cluster) ALERTS{alertname=~"OnceoverSourceDown|OnceoverTargetDown"}
+        labels: { severity: critical }
+        annotations:
+          summary: The cluster {{ $labels.cluster }} is down, and nothing is mirrored between it and its sites.
+          description: Restore it. The flows continue by themselves when it returns, and this alert ends 5 minutes later.
+          runbook: docs/guides/troubleshooting.md#a-cluster-is-down
+
+      - alert: OnceoverSiteOffline
+        expr: |
+          group by (job, cluster) (onceover:outage and on (job, flow, cluster) onceover:site == 1)
+            unless on (job, cluster) ALERTS{alertname=~"OnceoverSourceDown|OnceoverTargetDown|OnceoverCentreDown"}
+        labels: { severity: warning }
+        annotations:
+          summary: The site {{ $labels.cluster }} is offline.
+          description: Records wait on their source until its retention deletes them. onceover status has the last contact. This alert ends 5 minutes after the site's return.
           runbook: docs/guides/troubleshooting.md#a-cluster-is-down
 
       - alert: OnceoverLoginFails
@@ -200,7 +226,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Topic {{ $labels.topic }} of flow {{ $labels.flow }} lags by {{ $value | humanizeDuration }}.
-          description: A failover now would lose the records of that period. /status shows whether the topic is paused, blocked or throttled.
+          description: The target lacks the records of that period. /status shows whether the topic is paused, blocked or throttled.
           runbook: docs/guides/troubleshooting.md#tuning
 
       # One alert for each code, so that silencing one cause hides no other. A process of 0.8.0 or earlier may report no code.
@@ -239,6 +265,7 @@ groups:
             }
           ) > 0
             unless on (flow, code) ALERTS{alertname="OnceoverCannotFailOver",alertstate="firing"}
+            unless on (flow) onceover:site
             unless on (flow) onceover:outage_or_login
         for: 1h
         labels: { severity: info }
@@ -247,9 +274,30 @@ groups:
           description: onceover status names the topics or groups, and prints the remedy.
           runbook: docs/guides/troubleshooting.md#alerts
 
+      # A flow with failover.enabled: false has only findings about its copies and its service.
+      - alert: OnceoverFinding
+        expr: |
+          max by (flow, code) (
+            onceover_failover_findings{
+              severity=~"problem|risk",
+              code!~"clients-unknown|copy-has-duplicates|records-left-out",
+              code!~"copy-starts-earlier|copy-starts-later|source-gap-passed|unread-deleted",
+              code!~"group-config-differs|group-only-on-target|group-reads-aborted|group-reads-deleted"
+            }
+          ) > 0
+            and on (flow) onceover:site
+            unless on (flow) onceover:outage_or_login
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: Flow {{ $labels.flow }} reports {{ $labels.code }}.
+          description: onceover status --flow names the topics, and prints the remedy.
+          runbook: docs/guides/troubleshooting.md#alerts
+
       - alert: OnceoverFailoverUnknown
         expr: |
           max by (flow) (onceover_topic_state) unless on (flow) onceover_failover_ready
+            unless on (flow) onceover:site
             unless on (flow) onceover:outage_or_login
         for: 15m
         labels: { severity: warning }
@@ -302,7 +350,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: A process of flow {{ $labels.flow }} cannot use the control topic on the target.
-          description: promote would fail, even with --force. The target is down, an ACL is missing, or a clock is wrong. onceover status says which.
+          description: No command can change the flow, even with --force. The target is down, an ACL is missing, or a clock is wrong. onceover status says which.
           runbook: docs/reference/findings.md#control-topic-unusable
 
       # After reverse, the old primary is a target, and has that alert.
@@ -508,6 +556,7 @@ groups:
         expr: |
           group by (flow, state, cluster) (
             label_replace(last_over_time(onceover:idle[7d]) == 1 and on (flow) last_over_time(onceover_flow_running[15m]), "state", "idle", "", "")
+            or on (flow) label_replace(last_over_time(onceover:cluster_down:min[15m]) == 1 and on (flow) onceover:site, "state", "offline", "", "")
             or on (flow) label_replace(last_over_time(onceover:cluster_down:min{role="target"}[15m]) == 1, "state", "target-down", "", "")
             or on (flow) label_replace(
               last_over_time(onceover:cluster_down:min{role="source"}[15m]) == 1 and on (flow) last_over_time(onceover:promoted[1h]) == 1,
@@ -515,6 +564,7 @@ groups:
             )
             or on (flow) label_replace(last_over_time(onceover:cluster_down:min{role="source"}[15m]) == 1, "state", "source-down", "", "")
             or on (flow) label_replace(max by (flow) (onceover_flow_running) == 0, "state", "not-running", "", "")
+            or on (flow) label_replace(group by (flow) (onceover_flow_running) and on (flow) onceover:site, "state", "mirroring", "", "")
             or on (flow) label_replace(onceover:promoted == 1, "state", "promoted", "", "")
             or on (flow) label_replace(min by (flow) (onceover_failover_ready) == 0, "state", "not-ready", "", "")
             or on (flow) label_replace(group by (flow) (onceover_failover_ready), "state", "ready", "", "")

@@ -71,6 +71,8 @@ const needsProbe = (broker: BrokerState): boolean => {
 export class BrokerHealth {
   /** How long a broker may fail to respond before it is avoided. */
   readonly graceMs: number
+  /** When any broker last responded to a request, on the wall clock. */
+  respondedAtMs: number | null = null
   readonly #brokers = new Map<string, BrokerState>()
 
   constructor(requestTimeoutMs: number) {

@@ -101,6 +101,7 @@ const toCluster = (
       const leader = cache.brokers.get(cache.topic(topic, -Infinity)?.partitions[partition]?.leader ?? -1)
       return leader === undefined ? interruptions.latestAtMs : interruptions.findLatest(showHostPort(leader))
     },
+    findLastResponse: () => health.respondedAtMs,
     probeBrokers: probeBrokers(client),
     countBrokers: () => listBrokerAddresses(client).length,
     request,

@@ -99,6 +99,7 @@ export const makeRequest = (client: ClientState): Cluster["request"] => (to, api
         return Effect.matchEffect(link.send(api, version, body, Math.max(1, leftMs)), {
           onSuccess: (response) => {
             health.recordResponse(link.address)
+            health.respondedAtMs = clock.currentTimeMillisUnsafe()
             quotas.learn(ready, api.name, response as object, clock)
             closeIfMisrouted(ready, to, response as object, clock)
             return Effect.succeed(response)

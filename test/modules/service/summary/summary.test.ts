@@ -233,7 +233,7 @@ describe("a flow's summary", () => {
       [
         "a check has only failed",
         addFindings(WELL, stall("logs"), deny("logs", "not-checked")),
-        [describeStall("logs"), "something that a failover needs could not be checked"]
+        [describeStall("logs"), "a part of the flow could not be checked"]
       ],
       [
         "an earlier stall has the same process",
