@@ -12,6 +12,7 @@ import { Effect } from "effect"
 import { findTopics } from "../kafka/admin/findTopics.ts"
 import { listReachableStartOffsets } from "../kafka/admin/listOffsets.ts"
 import { listTopics } from "../util/plural.ts"
+import { adviseOnNewTarget } from "../topics/freshStart.ts"
 import { isHeartbeatTopic } from "../topics/naming.ts"
 import { isTargetCertain } from "../mirror/transforms/routed.ts"
 import type { Facts } from "./facts.ts"
@@ -35,7 +36,7 @@ export const emptyTarget: Guard = {
   subject: "whether the target has the records that the group has consumed",
   when: "start",
   run: Effect.fnUntraced(function*(facts) {
-    const { chain, clusters: { source, target }, controlLog, flow } = facts
+    const { chain, clusters: { source, target }, config, controlLog, flow } = facts
     if (flow.onTargetRecreated === "continue") return NO_FINDINGS
     const isNewFlow = yield* isNewToTarget(facts, controlLog.cached())
     const topics = selectUnmirrored(isNewFlow, controlLog.cached(), facts.topics).filter((topic) =>
@@ -66,8 +67,9 @@ export const emptyTarget: Guard = {
       ? "Use a new group.id to mirror everything, or set on.target.recreated: continue for this first start"
       : "If the target needs those records, replay the topics from earliest once the flow has started"
     const code = refuses ? "target-empty" : "target-partly-empty"
+    const remedies = [...refuses && !flow.isFailoverEnabled ? adviseOnNewTarget(config, flow) : [], { text }]
     return {
-      findings: [makeFinding(code, aboutFlow(flow.name), message, { remedies: [{ text }] })],
+      findings: [makeFinding(code, aboutFlow(flow.name), message, { remedies })],
       isProvisional: refuses
     }
   })

@@ -92,6 +92,12 @@ interface GuardState extends Pick<GuardResult, "accepted" | "findings"> {
   readonly topics: string
 }
 
+/** The log may only point to the remedies, but the status lays out those of a single refusal. */
+const toStopped = (refusals: ReadonlyArray<Finding>): FlowStopped => {
+  const error = new FlowStopped({ what: refusals.map(describeForLog).join("; ") })
+  return refusals.length === 1 ? Object.assign(error, { advice: refusals[0] }) : error
+}
+
 /** The guards of a flow and their latest findings, from one start of the flow until it stops. */
 export class FlowGuards {
   readonly #context: GuardContext
@@ -119,7 +125,7 @@ export class FlowGuards {
         const { findings, records = [] } = yield* run(guard)
         due.push(...records)
         const refusals = limitFindings(this.#context, guard, findings.filter(isProblem))
-        if (refusals.length > 0) return yield* new FlowStopped({ what: refusals.map(describeForLog).join("; ") })
+        if (refusals.length > 0) return yield* toStopped(refusals)
         // An empty result is not reported, so that a restart keeps the first start's warnings: the flow's own offsets then
         // hide their cause.
         if (findings.length > 0) this.#report(guard, { findings, atMs: yield* Clock.currentTimeMillis, topics: "" })

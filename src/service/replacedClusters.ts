@@ -6,6 +6,7 @@ import { Deferred, Effect } from "effect"
 import { ClusterUnusable } from "../flow/errors.ts"
 import { FLOW_ENDS, type FlowEnd, REPLACED_CLUSTER } from "../flow/status/brokerProblems.ts"
 import type { FlowProblem } from "../flow/status/problems.ts"
+import { adviseOnNewTarget } from "../topics/freshStart.ts"
 import { assertSameSource, findOtherSource } from "../topics/sourceCluster.ts"
 import { Clusters, Control, Flow } from "./services.ts"
 
@@ -23,7 +24,9 @@ const describeReplacement = Effect.fnUntraced(function*(end: FlowEnd, id: string
     message: `"${flow[end]}" is now the cluster ${id}, but the flow has started with the cluster ${startedWith}`,
     remedies: [
       { text: `If the address is wrong, correct the bootstrap.servers of "${flow[end]}"` },
-      { text: `If "${flow[end]}" was replaced, run onceover check, and restart every process of the flow` }
+      ...end === "target" && !flow.isFailoverEnabled
+        ? adviseOnNewTarget(config, flow)
+        : [{ text: `If "${flow[end]}" was replaced, run onceover check, and restart every process of the flow` }]
     ]
   }
   return { ...problem, cause: { cluster: end } }

@@ -26,7 +26,7 @@ import type { FlowHandle } from "./flowHandle.ts"
 import { hasNoFlowStarted, type Supervised, superviseFlow, type Supervision } from "./flowSupervisor.ts"
 import { showLastKnownState } from "./lastKnownState.ts"
 import { releaseIdleMemory } from "./idleMemory.ts"
-import { findStartupOnlyChanges, isFlowUnchanged } from "./reload.ts"
+import { findStartupOnlyChanges, followFile, isFlowUnchanged } from "./reload.ts"
 import { FlowState } from "../flow/status/flowState.ts"
 import { sampleFlows } from "../flow/status/statusDocument.ts"
 import { checkConditions, reportStatus } from "./summary/report.ts"
@@ -149,7 +149,7 @@ const makeLauncher = Effect.fnUntraced(function*(
     all,
     run: (handle) => {
       handle.state.url = running.url
-      return Effect.flatMap(before(handle.flow.name), () => run(running.config, handle))
+      return Effect.flatMap(before(handle.flow.name), () => run(followFile(() => running.config), handle))
     },
     showLastKnown: (handle, failure) => showLastKnownState(running.config, handle, failure)
   }
@@ -330,9 +330,11 @@ const reload = Effect.fnUntraced(
       return yield* Effect.logError(`${next.path}: no flow is enabled; the previous configuration keeps running`)
     }
     inheritIdentities(config, next)
-    const outdated = flows.filter(({ handle: { flow } }) =>
-      !isFlowUnchanged(config, next, (flow.reverses ?? flow).name)
-    )
+    // A reverse flow stops and starts with its flow.
+    const changed = new Set(flows.flatMap(({ handle: { flow, state } }) =>
+      flow.reverses !== undefined || isFlowUnchanged(config, next, flow.name, state.listSourceTopics()) ? [] : [flow.name]
+    ))
+    const outdated = flows.filter(({ handle: { flow } }) => changed.has((flow.reverses ?? flow).name))
     const kept = new Map(flows.filter((one) => !outdated.includes(one)).map((one) => [one.handle.flow.name, one]))
     // The service has started, so a flow whose first start failed must go on retrying even if it is the only one left.
     for (const one of kept.values()) one.startup = "passed"

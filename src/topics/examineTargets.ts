@@ -188,12 +188,14 @@ const findOppositeFlow: Rule = Effect.fnUntraced(function*(one) {
   return decide({ use: isDeclared ? "two-way" : "shared", ...by })
 })
 
-/** Another flow mirrors another source topic there. */
+/** Another flow mirrors another source topic there. The topic outlasts the flow that owned it, so one that shares it counts too. */
 const findFanIn: Rule = Effect.fnUntraced(function*(one) {
-  const { route: { sourceId, target: name, targetId: id } } = one
-  const other = (yield* listOtherWriters(one)).find((writer) =>
-    writer.sourceId !== sourceId && writer.findOwnership({ name, id })?.use === "owned"
-  )
+  const { config, route: { sourceId, target: name, targetId: id } } = one
+  const writers = (yield* listOtherWriters(one)).filter((writer) => writer.sourceId !== sourceId)
+  const listByUse = (use: Ownership["use"]) => writers.filter((writer) => writer.findOwnership({ name, id })?.use === use)
+  const isInFile = (writer: OtherRoute): boolean => config.flows.some((flow) => flow.name === writer.flow)
+  const owners = listByUse("owned")
+  const other = [...owners, ...listByUse("shared")].find(isInFile) ?? owners[0]
   return other === undefined ? null : decide({ use: "shared", by: other.flow })
 })
 

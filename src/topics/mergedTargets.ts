@@ -82,8 +82,10 @@ export const findMergedTargets = Effect.fnUntraced(function*(
     const isCurrent = (earlier: string | undefined): boolean => earlier !== undefined && !wasRecreated(earlier, id)
     const isManaged = managedNames.has(name)
     const isStored = isCurrent(MergedTopicRecord.get(records, [name]))
+    // The flow that has owned the topic may be retired.
+    const isJoinable = isManaged || otherFlows.flows.some((other) => isCurrent(MergedTopicRecord.get(other.records, [name])))
     const hasWriter = listWriters(name).some((writer) =>
-      isCurrent(writer.targetId) && (isManaged || isOwnedBy(writer, topic, byTarget.get(name) ?? []))
+      isCurrent(writer.targetId) && (isJoinable || isOwnedBy(writer, topic, byTarget.get(name) ?? []))
     )
     const hasDeparted = departed.get(name)?.some((earlier) => isCurrent(earlier.id)) === true
     const isNamed = named.has(name) && (isManaged || owners.some((find) => find(topic)?.isCreated === true))

@@ -186,20 +186,39 @@ export const makeNaming = (rules: NamingRules): Naming => {
   return { verdict, targetName, maps: (topic) => mapping.has(topic), listOwnOutputs }
 }
 
+const listAliases = (config: ResolvedConfig, flow: ResolvedFlow) => {
+  const { clusters, flows } = config
+  const onward = flows.filter(({ source }) => isSameNode(config, source, flow.target))
+  return {
+    flows,
+    otherTargetAliases: onward.map(({ sourceAlias }) => sourceAlias),
+    aliases: new Set([...clusters.keys(), flow.targetAlias, ...flows.map(({ sourceAlias }) => sourceAlias)])
+  }
+}
+
+/** A reload changes the file's other flows under a running flow (service/reload.ts). */
+const followAliases = (config: ResolvedConfig, flow: ResolvedFlow) => {
+  let known = listAliases(config, flow)
+  return () => known = known.flows === config.flows ? known : listAliases(config, flow)
+}
+
 export const namingOf = (
   config: ResolvedConfig,
   flow: ResolvedFlow,
   { sharesId, sourceId, targetId }: Pick<FlowClusters, "sharesId" | "sourceId" | "targetId">
-): Naming =>
-  makeNaming({
+): Naming => {
+  const readAliases = followAliases(config, flow)
+  return makeNaming({
     sameCluster: sourceId === targetId && sharesId !== true,
     route: (target) => listTargetNames(applyRouting(flow, { target })),
     sourceAlias: flow.sourceAlias,
     targetAlias: flow.targetAlias,
-    otherTargetAliases: config.flows.filter(({ source }) => isSameNode(config, source, flow.target)).map((other) =>
-      other.sourceAlias
-    ),
-    aliases: new Set([...config.clusters.keys(), flow.targetAlias, ...config.flows.map((other) => other.sourceAlias)]),
+    get otherTargetAliases() {
+      return readAliases().otherTargetAliases
+    },
+    get aliases() {
+      return readAliases().aliases
+    },
     policy: flow.replicationPolicy,
     separator: flow.replicationPolicySeparator,
     mapping: flow.topicMapping,
@@ -208,6 +227,7 @@ export const namingOf = (
     heartbeats: flow.offsets.heartbeatsMirrored,
     applicationTopics: getApplicationTopics(flow)
   })
+}
 
 /**
  * Returns a test for the source topics that the file selects. It needs no cluster. The control topic may list others: those of

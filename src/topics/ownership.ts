@@ -50,6 +50,8 @@ export interface Ownership {
   readonly cut?: ReadonlyArray<number>
   /** The flow owns the topic because it has created it. */
   readonly isCreated?: true
+  /** The flow has begun to write the shared topic, so it goes on if `by` leaves the file. */
+  readonly hasJoined?: true
   /** The topic was deleted after `by` promoted it. */
   readonly isMissing?: true
 }
@@ -101,9 +103,10 @@ export const indexOwnership = (records: ControlRecords): (target: TargetRef) => 
     if (createdId !== undefined && !wasRecreated(createdId, id)) return CREATED
     // `resume --pass-over` or `reverse` has given the topic to the flow.
     if (PassedOverRecord.get(records, [name, id]) !== undefined || isOpened(id)) return OWNED
-    if (examined !== null) return examined
-    // This release stores the ownership before the route, so a route alone is from an earlier one.
+    if (examined !== null && examined.use !== "shared") return examined
     const isMirrored = listRoutes(name).some(({ targetId }) => !wasRecreated(targetId, id))
+    if (examined !== null) return isMirrored ? { ...examined, hasJoined: true } : examined
+    // This release stores the ownership before the route, so a route alone is from an earlier one.
     return isMirrored || (stored === undefined && isMirroredByName(name)) ? OWNED : null
   }
 }
@@ -139,12 +142,12 @@ export const applyConsent = (flow: ResolvedFlow, ownership: Ownership): Ownershi
 
 /** Whether the flow writes records to the topic. If not, it leaves the topic out. */
 export const isWritable = (config: ResolvedConfig, flow: ResolvedFlow, ownership: Ownership): boolean => {
-  const { by, use } = ownership
+  const { by, hasJoined = false, use } = ownership
   if (use === "owned") return true
   if (holdsCopies(ownership)) return false
   // A file that sends two sources to one topic, or mirrors a topic both ways, says what the operator wants.
   if (use === "two-way" && flow.control.provenance) return true
   const isFanIn = use === "shared" &&
-    config.flows.some(({ name, target }) => name === by && mayBeSameCluster(config, target, flow.target))
+    (hasJoined || config.flows.some(({ name, target }) => name === by && mayBeSameCluster(config, target, flow.target)))
   return isFanIn || flow.onTargetInUse === "continue"
 }

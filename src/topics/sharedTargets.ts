@@ -34,10 +34,10 @@ export type FindSharedTargets = (topics: ReadonlyMap<string, TopicMetadata>) => 
 const REFRESH_MS = 60_000
 
 export const watchOtherWriters = (config: ResolvedConfig, flow: ResolvedFlow, target: Cluster): FindSharedTargets => {
-  const others = config.flows.filter((other) => other.name !== flow.name)
   /** The current id of each target topic, and when it last changed. */
   const ids = new Map<string, { readonly id: string; readonly sinceMs: number }>()
   return Effect.fnUntraced(function*(topics) {
+    const others = config.flows.filter((other) => other.name !== flow.name)
     const writers = new Map<string, Array<{ readonly sourceId: string; readonly cluster: string }>>()
     // For flows whose control topics cannot be read: the topics that they name in the file, and those that they only may write.
     const declared = new Set<string>()

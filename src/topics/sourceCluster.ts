@@ -11,13 +11,14 @@ import { SourceTopicRecord } from "../flow/control/controlRecords.ts"
 import type { ControlRecord, ControlRecords } from "../flow/control/recordKind.ts"
 import { FlowStopped } from "../flow/errors.ts"
 import { aboutFlow, type Finding, makeFinding } from "../flow/findings/finding.ts"
-import { inOrder, makeAdvisedError } from "../flow/findings/remedy.ts"
+import { makeAdvisedError } from "../flow/findings/remedy.ts"
 import { checkHasHadRecords } from "../kafka/admin/hasHadRecords.ts"
 import { isTopicId } from "../kafka/wire/topicId.ts"
 import { listTargetNames, listUnpredictable } from "../mirror/transforms/routed.ts"
 import { controlTopicName } from "../flow/control/controlLog.ts"
 import type { ConnectedFlow } from "./connectedFlow.ts"
 import { RoutedTargetIdRecord, SourceClusterRecord, TargetIdRecord } from "./controlRecords.ts"
+import { adviseOnNewSource } from "./freshStart.ts"
 import { isHeartbeatTopic } from "./naming.ts"
 import type { MirroredTopic } from "./selectTopics.ts"
 import { listNamedTopics, listStoredTopics, planForgetting } from "./storedTopics.ts"
@@ -68,9 +69,12 @@ const reportOtherStandby = ({ clusters, config, flow }: BoundFlow, records: Cont
   })
 }
 
-const reportOtherCluster = ({ clusters, config: { path }, flow }: BoundFlow, records: ControlRecords): Finding => {
+const reportOtherCluster = ({ clusters, config, flow }: BoundFlow, records: ControlRecords): Finding => {
   const { source, target } = flow
-  const name = (flow.reverses ?? flow).name
+  const failOver = {
+    text: `If the earlier cluster is lost, and the applications are to move to "${target}"`,
+    command: makeCommand("promote", config.path, { flow: (flow.reverses ?? flow).name, to: target, force: true })
+  }
   const message =
     `"${source}" is now the cluster ${clusters.sourceId}, but flow ${flow.name} has mirrored the cluster ${
       [...listSourceClusters(records)].join(" and ")
@@ -78,20 +82,8 @@ const reportOtherCluster = ({ clusters, config: { path }, flow }: BoundFlow, rec
   return makeFinding("source-cluster-changed", aboutFlow(flow.name), message, {
     remedies: [
       { text: `If the address is wrong, correct the bootstrap.servers of "${source}"` },
-      {
-        text: `If the earlier cluster is lost, and the applications are to move to "${target}"`,
-        command: makeCommand("promote", path, { flow: name, to: target, force: true })
-      },
-      ...inOrder(
-        {
-          text: "To append the new cluster's records instead, and never to fail over from the earlier one",
-          command: makeCommand("retire", path, { flow: name, yes: true })
-        },
-        {
-          text:
-            `Then start the flow with on.target.in.use: continue. The topics on "${target}" keep their records and configs`
-        }
-      )
+      ...flow.isFailoverEnabled ? [failOver] : [],
+      ...adviseOnNewSource(config, flow)
     ]
   })
 }

@@ -32,8 +32,9 @@ interface Edge {
   readonly naming: Naming
   /** The entries of topic.mapping, by target name. */
   readonly mappedFrom: ReadonlyMap<string, ReadonlyArray<readonly [source: string, target: string]>>
-  /** Results of queries about this flow. They change only if two aliases turn out to name one cluster. */
+  /** Results of queries about this flow. They change only with the file's flows, or if two aliases turn out to name one cluster. */
   readonly results: Map<string, boolean>
+  readonly flows: ResolvedConfig["flows"]
   readonly revision: number
 }
 
@@ -41,12 +42,14 @@ const edges = new WeakMap<ResolvedFlow, Edge>()
 
 const getEdge = (config: ResolvedConfig, flow: ResolvedFlow): Edge => {
   const revision = getIdentitiesRevision()
-  if (edges.get(flow)?.revision !== revision) edges.delete(flow)
+  const known = edges.get(flow)
+  if (known?.revision !== revision || known.flows !== config.flows) edges.delete(flow)
   return memoize(edges, flow, () => ({
     // Aliases stand in for cluster ids, which are unknown without a connection.
     naming: namingOf(config, flow, { sourceId: flow.source, targetId: flow.target }),
     mappedFrom: Map.groupBy(flow.topicMapping, ([, target]) => target),
     results: new Map(),
+    flows: config.flows,
     revision
   }))
 }

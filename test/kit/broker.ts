@@ -47,7 +47,7 @@ const javaArguments = (spec: BrokerSpec): ReadonlyArray<string> => {
     logging,
     ...spec.jvm,
     "-cp",
-    [`${spec.kafka}/libs/*`, ...spec.classPath ?? []].join(":"),
+    [...spec.classPath ?? [], `${spec.kafka}/libs/*`].join(":"),
     spec.mainClass ?? "kafka.Kafka",
     spec.propertiesFile
   ]

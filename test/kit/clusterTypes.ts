@@ -18,7 +18,7 @@ export interface ClusterOptions {
   readonly listeners?: ReadonlyArray<ListenerSpec>
   /** Further options for the brokers' Java. */
   readonly jvm?: ReadonlyArray<string>
-  /** Folders with plug-in classes for the brokers. */
+  /** Folders with plug-in classes for the brokers. They take precedence over Kafka's. */
   readonly classPath?: ReadonlyArray<string>
   /** The most to wait until it is up, milliseconds. Default 90 000. */
   readonly timeoutMs?: number

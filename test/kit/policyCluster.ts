@@ -15,6 +15,12 @@ export const compilePlugin = async (name: string): Promise<string> => {
   return classes
 }
 
+/** The options for a broker of the pinned version whose clock is behind. */
+export const slowClock = async (behindMs: number) => ({
+  classPath: [await compilePlugin("SlowClock")],
+  jvm: [`-Dclock.behind.ms=${behindMs}`]
+})
+
 /** A broker with tiered storage in `folder`, whose remote reads take `delayMs`. */
 export const startTieredCluster = async (folder: string, delayMs: number): Promise<KafkaCluster> =>
   startCluster({

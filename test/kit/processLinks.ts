@@ -41,14 +41,15 @@ const toProcessLinks = (ports: ReadonlyArray<number>, links: ReadonlyArray<Link>
   }
 })
 
-export const startLinkedCluster = async (options: ClusterOptions): Promise<LinkedCluster> => {
+/** `delayMs` applies in each direction. */
+export const startLinkedCluster = async (options: ClusterOptions, delayMs = 0): Promise<LinkedCluster> => {
   const ports = await Promise.all(LISTENERS.map(() => takePorts(options.brokers ?? 1)))
   const reaper = startReaper(ports.flat().map(portLock))
   const listeners = LISTENERS.map((name, n) => ({ name, protocol: "PLAINTEXT", advertised: ports[n]! } as const))
   const cluster = await startCluster({ ...options, listeners })
   const links = await Promise.all(listeners.map(({ advertised, name }) => {
     const brokerPorts = cluster.listeners[name]!.split(",").map((address) => Number(address.split(":")[1]))
-    return Promise.all(advertised.map((port, n) => Link.open(port, brokerPorts[n]!)))
+    return Promise.all(advertised.map((port, n) => Link.open(port, brokerPorts[n]!, delayMs)))
   }))
   return {
     ...cluster,

@@ -9,15 +9,17 @@ export class Link {
   readonly #forgotten = new WeakSet<Socket>()
   readonly #server = createServer({ noDelay: true })
   readonly #port: number
+  readonly #delayMs: number
   #isSilent = false
   #hold: { readonly text: string; readonly onHeld: (bytes: Buffer) => void } | null = null
 
-  private constructor(port: number) {
+  private constructor(port: number, delayMs: number) {
     this.#port = port
+    this.#delayMs = delayMs
   }
 
-  static async open(port: number, brokerPort: number): Promise<Link> {
-    const link = new Link(port)
+  static async open(port: number, brokerPort: number, delayMs = 0): Promise<Link> {
+    const link = new Link(port, delayMs)
     link.#server.on("connection", (client) => {
       const broker = connect({ host: HOST, port: brokerPort, noDelay: true })
       link.#forward(client, broker)
@@ -32,16 +34,21 @@ export class Link {
     if (!this.#server.listening) await once(this.#server.listen(this.#port, HOST), "listening")
   }
 
+  #delay(deliver: () => void): void {
+    if (this.#delayMs === 0) deliver()
+    else setTimeout(deliver, this.#delayMs)
+  }
+
   #forward(from: Socket, to: Socket): void {
     this.#sockets.add(from)
     from.on("data", (chunk: Buffer) => {
       if (this.#hold !== null && chunk.includes(this.#hold.text)) this.#hold.onHeld(chunk)
-      else if (!this.#forgotten.has(from)) to.write(chunk)
+      else if (!this.#forgotten.has(from)) this.#delay(() => to.write(chunk))
     })
     from.on("error", () => from.destroy())
     from.on("close", () => {
       this.#sockets.delete(from)
-      if (!this.#forgotten.has(from)) to.end()
+      if (!this.#forgotten.has(from)) this.#delay(() => to.end())
     })
     if (this.#isSilent) from.pause()
   }

@@ -7,7 +7,8 @@ import { inStep } from "../progress.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
 import { type CommandError, refuse } from "../../flow/commands/sender.ts"
 import type { JudgedFinding } from "../../flow/findings/verdict.ts"
-import { planRetirement, type RemainingBlocks, type RetiredResource } from "../session/send/retirement.ts"
+import { ClusterUnusable, isOutage } from "../../flow/errors.ts"
+import { planRetirement, planSourceRetirement, type RemainingBlocks, type RetiredResource } from "../session/send/retirement.ts"
 import { inFlow, selectFlows } from "../selection.ts"
 import { listDirections } from "../../config/reverseFlow.ts"
 import { openSession, openTargetSession } from "../session/flowSession.ts"
@@ -28,10 +29,9 @@ const findUnpromoted = ({ file, flow, pending }: TopicSnapshot): ReadonlyArray<F
   const written = `records that were written to ${listTopics(topics)} since the flow last caught up`
   const message = `${written} will stay on "${flow.source}" only`
   const command = makeCommand("promote", file, { flow: (flow.reverses ?? flow).name, to: flow.target })
-  const remedies = [{
-    text: `If the clients are to move to "${flow.target}", then before you retire the flow`,
-    command
-  }]
+  const remedies = flow.isFailoverEnabled
+    ? [{ text: `If the clients are to move to "${flow.target}", then before you retire the flow`, command }]
+    : [{ text: `If "${flow.target}" needs them, stop their producers, and let the flow catch up before you retire it` }]
   return [makeFinding("retired-unpromoted", aboutFlow(flow.name), message, { remedies })]
 }
 
@@ -88,12 +88,26 @@ const planInFlow = Effect.fnUntraced(function*(config: ResolvedConfig, flow: Res
   return { ...plan, findings }
 })
 
+const isTargetDown = (error: unknown): boolean =>
+  error instanceof ClusterUnusable && error.end === "target" && isOutage(error)
+
+const planWithoutTarget = (config: ResolvedConfig, flow: ResolvedFlow, outage: Error) =>
+  Effect.map(
+    planSourceRetirement(config, flow, outage),
+    (plan) => ({ ...plan, fence: Effect.void, findings: [], hasReverseFlow: false, writeBlocks: [] })
+  )
+
 const retire = Effect.fnUntraced(
   function*(config: ResolvedConfig, flow: ResolvedFlow, { force = false, yes }: RetireRequest) {
     if (flow.reverses !== undefined) {
       return yield* refuse(`a reverse flow is retired with its flow, ${flow.reverses.name}`)
     }
-    const own = yield* planInFlow(config, flow)
+    // A standby may have the only record of a promotion, so its flow is never retired without it.
+    const own = yield* Effect.catchIf(
+      planInFlow(config, flow),
+      (error) => !flow.isFailoverEnabled && isTargetDown(error),
+      (outage) => planWithoutTarget(config, flow, outage)
+    )
     const [, reverse] = own.hasReverseFlow ? listDirections(flow) : []
     const plans = reverse === undefined ? [own] : [yield* planInFlow(config, reverse), own]
     const findingDetails = judgeForRetire(

@@ -347,6 +347,10 @@ export class FlowState {
     }
   }
 
+  listSourceTopics(): ReadonlyArray<string> {
+    return [...this.#topicIds.keys()]
+  }
+
   /** Discards the state of a deleted or recreated topic. */
   forgetTopic(topic: string): void {
     this.#topicIds.delete(topic)

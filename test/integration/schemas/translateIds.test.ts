@@ -196,7 +196,7 @@ describe("translate-ids", () => {
     }
   )
 
-  it("makes a schema the latest that the source has deleted and registered again", async () => {
+  it("warns that a schema which the source has registered again is not the latest, because Apicurio deletes permanently", async () => {
     const topic = unique("reverted")
     await createTopic(source, topic, { partitions: 1 })
     const [first, second] = ["first", "second"].map((name) => avro("Reverted", { name, type: "int", default: 0 }))
@@ -208,6 +208,7 @@ describe("translate-ids", () => {
     const runJob = async () => {
       const { code, output } = await runOnceover({ config, args: ["run", "--until-caught-up"] })
       assert.strictEqual(code, 0, output)
+      return output
     }
     const readLatest = async ({ url }: Apicurio, name: string) =>
       (await (await fetch(`${url}/subjects/${name}-value/versions/latest`)).json() as { schema: string }).schema
@@ -215,8 +216,7 @@ describe("translate-ids", () => {
     await fetch(`${east.url}/subjects/${topic}-value/versions/1`, { method: "DELETE" })
     await register(east, `${topic}-value`, first!)
     assert.include(await readLatest(east, topic), "first")
-    await runJob()
-    assert.include(await readLatest(west, `east.${topic}`), "first")
+    assert.include(await runJob(), "do not use use.latest.version with that subject")
     assert.include((await decodeAll(west, await readTopics(target, [`east.${topic}`]))).join(), `{"first":7}`)
     const verified = await runOnceover({ config, args: ["verify"] })
     assert.strictEqual(verified.code, 0, verified.output)

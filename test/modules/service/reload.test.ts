@@ -8,8 +8,10 @@ import { runInNewContext } from "node:vm"
 import { inheritIdentities, rememberCluster } from "../../../src/config/sameCluster.ts"
 import type { ResolvedConfig } from "../../../src/config/types.ts"
 import { prometheusText } from "../../../src/metrics/text.ts"
-import { isFlowUnchanged } from "../../../src/service/reload.ts"
+import { followFile, isFlowUnchanged } from "../../../src/service/reload.ts"
 import { type RunFlow, startService } from "../../../src/service/service.ts"
+import { namingOf } from "../../../src/topics/naming.ts"
+import { loopsBack } from "../../../src/topics/topology.ts"
 import { CLUSTERS, load, type Plain } from "../../kit/configFile.ts"
 import { ProducerRefused } from "../../../src/txn/producer/produceErrors.ts"
 
@@ -130,20 +132,40 @@ it.effect("a flow is affected by its clusters and by flows that its records can 
     assert.isFalse(yield* isUnchanged([flow("a")], [flow("a")], { clusters }))
     assert.isTrue(yield* isUnchanged([flow("a")], [reverse(), flow("a")]))
     const mapped = flow("a", { "topic.mapping": { orders: "sales" } })
-    assert.isFalse(yield* isUnchanged([mapped], [mapped, reverse()]))
-    assert.isTrue(yield* isUnchanged([mapped, reverse()], [mapped, reverse({ "tasks.max": 2 })]))
+    const back = (more: Plain = {}) => reverse({ "topic.mapping": { sales: "orders" }, ...more })
+    assert.isTrue(yield* isUnchanged([mapped], [mapped, reverse()]))
+    assert.isFalse(yield* isUnchanged([mapped], [mapped, back()]))
+    assert.isTrue(yield* isUnchanged([mapped, back()], [mapped, back({ "tasks.max": 2 })]))
   }))
 
-it.effect("a flow is affected by a new flow that merges into its topic under another alias of its target", () =>
+it.effect("a flow is affected by a loop of a topic that only a pattern of its settings selects", () =>
   Effect.gen(function*() {
-    const merge = {
-      transforms: "merge",
-      "transforms.merge.type": "RegexRouter",
-      "transforms.merge.regex": ".*_sales",
-      "transforms.merge.replacement": "sales"
-    }
+    const same = (name: string, more: Plain) => flow(name, { "replication.policy": "identity", ...more })
+    const own = same("a", { topics: ["[a-z]+"] })
+    const before = yield* configOf([own])
+    const after = yield* configOf([own, same("back", { source: "west", target: "east", topics: ["orders"] })])
+    assert.isTrue(isFlowUnchanged(before, after, "a", ["payments"]))
+    assert.isFalse(isFlowUnchanged(before, after, "a", ["payments", "orders"]))
+  }))
+
+it.effect("a running flow sees the loops and the prefixes of the latest file", () =>
+  Effect.gen(function*() {
+    const own = flow("a", { "topic.mapping": { orders: "sales" } })
+    let latest = yield* configOf([own])
+    const [config, running] = [followFile(() => latest), latest.flows[0]!]
+    const { verdict } = namingOf(config, running, { sourceId: "e", targetId: "w" })
+    const judge = () => [loopsBack(config, running, "orders"), verdict("north.west.stock").mirrored]
+    assert.deepStrictEqual(judge(), [false, true])
+    const clusters = { ...CLUSTERS, north: { "bootstrap.servers": "north:9092" } }
+    latest = yield* configOf([own, reverse({ "topic.mapping": { sales: "orders" } })], { clusters })
+    assert.deepStrictEqual(judge(), [true, false])
+  }))
+
+it.effect("a flow is affected by a new flow that closes its loop under another alias of its target", () =>
+  Effect.gen(function*() {
+    const same = { "replication.policy": "identity" }
     const top = { clusters: { ...CLUSTERS, local: { "bootstrap.servers": "west-2:9092" } } }
-    const flows = [flow("a", merge), flow("within", { ...merge, source: "west", target: "local" })]
+    const flows = [flow("a", same), reverse({ ...same, source: "local" })]
     const [first, second] = [yield* configOf([flows[0]!]), yield* configOf([flows[0]!])]
     const [third, fourth] = [yield* configOf(flows, top), yield* configOf(flows, top)]
     rememberCluster(first, "west", { id: "w", brokers: ["west-2:9092"] })

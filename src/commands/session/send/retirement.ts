@@ -63,6 +63,9 @@ const stillRunning = (how: string): CommandError =>
       `nothing was deleted: the flow is running (${how}). Stop it first; a killed process counts until its session times out`
   })
 
+const describeLeft = (left: string, alias: string, { message }: Error): string =>
+  `${left}: ${message}. Run retire again when that is fixed, unless "${alias}" is permanently gone`
+
 const planGroup = (cluster: Cluster, name: string) =>
   Effect.map(
     findGroup(cluster, name),
@@ -104,6 +107,17 @@ const planTarget = Effect.fnUntraced(function*({ targetAdmin: cluster }: TargetC
   return deletions
 })
 
+/** For a target that cannot be reached. Its internal topics are left, and without them nothing proves that the source is the flow's. */
+export const planSourceRetirement = Effect.fnUntraced(
+  function*(config: ResolvedConfig, flow: ResolvedFlow, outage: Error) {
+    const source = yield* (yield* OpenCluster)(flow.source, sourceSettings(config, flow))
+    if (yield* hasActiveMembers(source, flow.groupId)) return yield* stillRunning(`group ${flow.groupId} has members`)
+    const topics = [historyTopicName, offsetsTopicName, ledgerTopicName, controlTopicName].map((name) => name(flow.name))
+    const left = `group ${leaderGroupId(flow.name)} and topics ${topics.join(", ")} on "${flow.target}" are left`
+    return { deletions: yield* planGroup(source, flow.groupId), problems: [describeLeft(left, flow.target, outage)] }
+  }
+)
+
 export const planRetirement = Effect.fnUntraced(function*(reader: FlowReader) {
   const { config, flow, target } = reader
   const processes = yield* listProcesses(target, flow.name)
@@ -113,9 +127,7 @@ export const planRetirement = Effect.fnUntraced(function*(reader: FlowReader) {
   const problems: Array<string> = []
   if (source._tag === "Failure") {
     if (processes === null) return yield* Effect.fail(source.failure)
-    problems.push(
-      `group ${flow.groupId} on "${flow.source}" is left: ${source.failure.message}. Run retire again when that is fixed`
-    )
+    problems.push(describeLeft(`group ${flow.groupId} on "${flow.source}" is left`, flow.source, source.failure))
   } else if (source.success.isActive) return yield* stillRunning(`group ${flow.groupId} has members`)
   const deletions = [
     ...source._tag === "Success" ? source.success.deletions : [],

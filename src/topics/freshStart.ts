@@ -1,0 +1,30 @@
+/** The steps that start a flow over after one of its clusters was replaced. They stop no other flow of the service. Pure. */
+import { adviseReload } from "../config/noFile.ts"
+import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
+import { makeCommand } from "../flow/findings/commandText.ts"
+import type { Remedy } from "../flow/findings/finding.ts"
+import { inOrder } from "../flow/findings/remedy.ts"
+
+/** `goal` opens the first step. `settings` are what the flow needs from then on. */
+const adviseOnFreshStart = (config: ResolvedConfig, flow: ResolvedFlow, goal: string, settings: string) => {
+  const { name } = flow.reverses ?? flow
+  const reload = adviseReload(config.path)
+  // A file needs an enabled flow.
+  const hasOthers = config.flows.some((other) => other.enabled && other.name !== name)
+  return inOrder(
+    { text: `${goal}, ${hasOthers ? `set enabled: false on flow ${name}, and ${reload}` : "stop the flow"}` },
+    { text: "Once it has stopped", command: makeCommand("retire", config.path, { flow: name, yes: true }) },
+    { text: hasOthers ? `Then enable the flow${settings}, and ${reload}` : `Then start the flow${settings}` }
+  )
+}
+
+export const adviseOnNewSource = (config: ResolvedConfig, flow: ResolvedFlow): ReadonlyArray<Remedy> => {
+  const goal = flow.isFailoverEnabled
+    ? "To append the new cluster's records instead, and never to fail over from the earlier one"
+    : `If "${flow.source}" was reinstalled, then to append its new records to the old copies`
+  return adviseOnFreshStart(config, flow, goal, " with on.target.in.use: continue")
+}
+
+/** Only for a flow without failover: `retire` would also delete the state of a reverse flow, which a recovery needs. */
+export const adviseOnNewTarget = (config: ResolvedConfig, flow: ResolvedFlow): ReadonlyArray<Remedy> =>
+  adviseOnFreshStart(config, flow, `If "${flow.target}" was reinstalled, then to mirror everything to it again`, "")

@@ -1,0 +1,157 @@
+/** Shops are added, reinstalled and closed while the service runs the file of the guide "Collect from many sites". */
+import { assert, describe } from "@effect/vitest"
+import { Effect, Logger, Queue, Schedule } from "effect"
+import { rmSync } from "node:fs"
+import { join } from "node:path"
+import { loadConfig } from "../../../src/config/load.ts"
+import type { ResolvedConfig } from "../../../src/config/types.ts"
+import { startService } from "../../../src/service/service.ts"
+import { settingOf } from "../../kit/embedded/model/settings.ts"
+import { makeWorkFolder } from "../../kit/paths.ts"
+import { listShopFlows, makeSale, openSitesFile } from "../../kit/sitesFile.ts"
+import { itVirtual } from "../../kit/virtualTime.ts"
+import { runWords } from "../commands/lifecycle/operator.ts"
+import { startCluster } from "../commands/lifecycle/recoveryWorld.ts"
+import { valuesOf } from "./flowWorld.ts"
+
+const FAILOVER_WORDS = /fail.?over|promot|standby/i
+
+const makeWorld = Effect.gen(function*() {
+  const central = yield* startCluster("central", 1, 1)
+  central.write("prices", "ab")
+  const folder = yield* Effect.acquireRelease(
+    Effect.sync(() => makeWorkFolder("sites")),
+    (path) => Effect.sync(() => rmSync(path, { recursive: true }))
+  )
+  const path = join(folder, "onceover.yaml")
+  const file = openSitesFile(path, central.bootstrap, { http: { listen: false } })
+  const shops = new Map<string, typeof central>()
+  const sold: Array<string> = []
+  const log: Array<string> = []
+  const open = Effect.fnUntraced(function*(name: string) {
+    const shop = yield* startCluster(name, 2 + shops.size, 1)
+    shop.createTopic("sales")
+    shops.set(name, shop)
+    file.addShop(name, shop.bootstrap)
+  })
+  const until = (what: string, isMet: Effect.Effect<boolean>) =>
+    Effect.timeoutOrElse(Effect.repeat(isMet, { until: (met) => met, schedule: Schedule.spaced(500) }), {
+      duration: "150 seconds",
+      orElse: () => assert.fail(`${what}\n${log.slice(-20).join("\n")}`)
+    })
+  /** Each of these shops sells once, and central must then have every sale once. */
+  const sell = Effect.fnUntraced(function*(...names: ReadonlyArray<string>) {
+    for (const name of names) {
+      const { copy, original } = makeSale(name, sold.length)
+      shops.get(name)!.append("sales", 0, [{ value: original }])
+      sold.push(copy)
+    }
+    yield* until("the sales", Effect.sync(() => valuesOf(central, "sales").length >= sold.length))
+    yield* Effect.sleep("2 seconds")
+    assert.sameMembers([...valuesOf(central, "sales")], sold)
+  })
+  const configs = yield* Queue.unbounded<ResolvedConfig>()
+  const logger = Logger.layer([Logger.make(({ message }) => void log.push([message].flat().join(" ")))])
+  const start = Effect.flatMap(
+    loadConfig(path, {}),
+    (config) => startService(config, { untilCaughtUp: false, waitsForClusters: true, nextConfig: Queue.take(configs) })
+  ).pipe(Effect.provide(logger))
+  /** Returns what the reload has changed, as it is logged. */
+  const reload = Effect.gen(function*() {
+    const from = log.length
+    const findLine = () => log.slice(from).find((line) => line.startsWith("reloaded"))
+    yield* Queue.offer(configs, yield* loadConfig(path, {}))
+    yield* until("the reload", Effect.sync(() => findLine() !== undefined))
+    return findLine()!.split(": ")[1]
+  })
+  const retire = (flow: string) => runWords(["onceover", "retire", path, "--flow", flow, "--yes"])
+  const untilPrices = (name: string, prices: string) =>
+    until(`the prices in ${name}`, Effect.sync(() => shops.get(name)!.read("central.prices") === prices))
+  return { central, file, log, open, reload, retire, sell, shops, start, until, untilPrices }
+})
+
+describe("one service for many shops", () => {
+  itVirtual("adds a shop, and closes the one that has created the merged topic, without a restart of another", () =>
+    Effect.gen(function*() {
+      const { central, file, open, reload, retire, sell, shops, start, untilPrices } = yield* makeWorld
+      yield* open("shop1")
+      yield* Effect.scoped(Effect.gen(function*() {
+        yield* start
+        yield* sell("shop1")
+        yield* open("shop2")
+        assert.strictEqual(yield* reload, "started shop2-sales, shop2-prices")
+        yield* sell("shop1", "shop2")
+        yield* untilPrices("shop2", "ab")
+
+        shops.get("shop1")!.stopBroker(1)
+        file.configure(listShopFlows("shop1"), { enabled: false })
+        assert.strictEqual(yield* reload, "stopped shop1-sales, shop1-prices")
+        yield* Effect.sleep("1 minute")
+        for (const flow of listShopFlows("shop1")) {
+          const { code, err, out } = yield* retire(flow)
+          assert.strictEqual(code, 1)
+          assert.match(out, /: deleted\n[^]* on "shop1" (is|are) left/, err)
+          assert.notMatch(out, FAILOVER_WORDS)
+        }
+        const { groups, topics } = central.state
+        assert.deepStrictEqual([...groups.keys(), ...topics.keys()].filter((name) => name.includes("shop1")), [])
+        file.removeShop("shop1")
+        yield* open("shop3")
+        shops.get("shop3")!.configure("topic", "sales", { "retention.ms": "9000000000" })
+        assert.strictEqual(yield* reload, "started shop3-sales, shop3-prices")
+        yield* sell("shop2", "shop3")
+      }))
+      yield* start
+      yield* sell("shop2", "shop3")
+      assert.strictEqual(settingOf(central.state, "topic", "sales", "retention.ms"), "9000000000")
+    }))
+
+  itVirtual("lets a running flow join a topic that the flow of a later shop has created", () =>
+    Effect.gen(function*() {
+      const { file, open, reload, sell, shops, start } = yield* makeWorld
+      yield* open("shop1")
+      shops.get("shop1")!.remove("sales")
+      file.configure(["shop1-sales"], { "on.target.in.use": "fail" })
+      yield* start
+      yield* open("shop2")
+      assert.strictEqual(yield* reload, "started shop2-sales, shop2-prices")
+      yield* sell("shop2")
+      shops.get("shop1")!.createTopic("sales")
+      yield* sell("shop1")
+    }))
+
+  for (const when of ["while the service runs", "before a restart of the service"]) {
+    itVirtual(`prints steps that work for a shop that is reinstalled ${when}`, () =>
+      Effect.gen(function*() {
+        const { central, file, open, reload, sell, shops, start, until, untilPrices } = yield* makeWorld
+        yield* open("shop1")
+        yield* open("shop2")
+        const warmUp = Effect.tap(start, () => Effect.andThen(sell("shop1", "shop2"), untilPrices("shop2", "ab")))
+        const running = when.startsWith("while") ? yield* warmUp : yield* Effect.as(Effect.scoped(warmUp), null)
+        yield* Effect.sleep("15 seconds")
+        shops.get("shop2")!.rebuild("reinstalled")
+        shops.get("shop2")!.createTopic("sales")
+        const { status } = running ?? (yield* start)
+        yield* sell("shop1")
+
+        for (const name of listShopFlows("shop2")) {
+          const readCauses = Effect.map(status, ({ flows }) => flows.find((one) => one.name === name)!.summary!.causes)
+          yield* until("the steps", Effect.map(readCauses, (causes) => JSON.stringify(causes).includes(" retire ")))
+          const printed = JSON.stringify(yield* readCauses)
+          assert.notMatch(printed.replaceAll(/"\w+":/g, ""), FAILOVER_WORDS)
+          assert.match(printed, new RegExp(`set enabled: false on flow ${name}, .*SIGHUP.* retire .*enable the flow`))
+          file.configure([name], { enabled: false })
+          assert.strictEqual(yield* reload, `stopped ${name}`)
+          const { code, err, out } = yield* runWords(/onceover retire [^"]+/.exec(printed)![0].split(" "))
+          assert.strictEqual(code, 0, out + err)
+          assert.notMatch(out, FAILOVER_WORDS)
+          const setting = printed.includes("on.target.in.use: continue") ? { "on.target.in.use": "continue" } : {}
+          file.configure([name], { enabled: undefined, ...setting })
+          assert.strictEqual(yield* reload, `started ${name}`)
+        }
+        central.write("prices", "c")
+        yield* sell("shop1", "shop2")
+        for (const shop of shops.keys()) yield* untilPrices(shop, "abc")
+      }))
+  }
+})
