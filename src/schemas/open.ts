@@ -77,7 +77,9 @@ export const openContext = Effect.fnUntraced(
       isReverseFlow: flow.reverses !== undefined,
       catalog: new SubjectCatalog(registries.source),
       route: makeSubjectRouter(settings, naming, mirrored),
-      writer: settings.mode === "preserve-ids" ? makeImporter(registries) : makeRegistrar(registries)
+      writer: settings.mode === "preserve-ids"
+        ? makeImporter(registries)
+        : makeRegistrar(registries, flow.reverses !== undefined)
     }
     const onCopy = () => Effect.sync(() => options.onCopied?.())
     const versions = makeVersionCopier({ ...parts, readOnly: false, onCopy })

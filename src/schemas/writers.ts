@@ -119,13 +119,13 @@ const isIdentical = (a: SchemaDefinition, b: SchemaDefinition): boolean =>
     .every((field) => isDeepStrictEqual(a[field], b[field]))
 
 /** Undefined if the config does not say, or may not be read. Records must not wait for that permission. */
-const readNormalize = (registry: Registry, subject: string): RegistryCall<boolean | undefined> =>
+const readNormalize = (registry: Registry, subject: string | null): RegistryCall<boolean | undefined> =>
   registry.config(subject, "effective").pipe(
     Effect.map((config) => config?.normalize),
     Effect.catchIf(({ kind }) => kind !== "unavailable", () => Effect.succeed(undefined))
   )
 
-export const makeRegistrar = ({ source, target }: RegistryPair): VersionWriter => {
+export const makeRegistrar = ({ source, target }: RegistryPair, isReverseFlow: boolean): VersionWriter => {
   const copies = new SubjectCatalog(target)
 
   const find = Effect.fnUntraced(function*({ definition, original, subject }: VersionCopy) {
@@ -137,10 +137,17 @@ export const makeRegistrar = ({ source, target }: RegistryPair): VersionWriter =
     return found && toTargetVersion(found)
   })
 
-  /** A subject that stops normalizing no longer finds what it has normalized, so it must stop before its first version. */
-  const keepUnnormalized = Effect.fnUntraced(function*({ original, subject }: VersionCopy) {
-    if (!(yield* readNormalize(target, subject)) || (yield* readNormalize(source, original.subject)) !== false) return
-    yield* target.setConfig(subject, { ...yield* target.config(subject, "effective"), normalize: false })
+  /**
+   * A subject finds only the versions that were registered under its present `normalize`. So it gets the value that the copy of its
+   * config will give it (subjectConfigs.ts) before a version is written, and not afterwards.
+   */
+  const alignNormalize = Effect.fnUntraced(function*({ original, subject }: VersionCopy) {
+    const actual = yield* readNormalize(target, subject)
+    const isNormalizing = actual ?? (!isReverseFlow && (yield* readNormalize(target, null)))
+    if (isNormalizing !== true) return
+    const normalize = (yield* readNormalize(source, original.subject)) !== false
+    if (normalize === (actual ?? false)) return
+    yield* target.setConfig(subject, { ...yield* target.config(subject, "effective"), normalize })
   })
 
   const assertWritable = (subject: string) =>
@@ -174,7 +181,7 @@ export const makeRegistrar = ({ source, target }: RegistryPair): VersionWriter =
   const write = Effect.fnUntraced(function*(given: VersionCopy) {
     const copy = { ...given, definition: omitVersionProperty(given.definition) }
     const { subject } = copy
-    yield* keepUnnormalized(copy)
+    yield* alignNormalize(copy)
     const id = yield* Effect.catchIf(register(copy), ({ status }) => status === 422, (error) =>
       // An earlier run with preserve-ids has left the subject in IMPORT mode.
       Effect.flatMap(assertWritable(subject), ({ mode }) =>

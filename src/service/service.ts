@@ -331,9 +331,13 @@ const reload = Effect.fnUntraced(
     }
     inheritIdentities(config, next)
     // A reverse flow stops and starts with its flow.
-    const changed = new Set(flows.flatMap(({ handle: { flow, state } }) =>
-      flow.reverses !== undefined || isFlowUnchanged(config, next, flow.name, state.listSourceTopics()) ? [] : [flow.name]
-    ))
+    const changed = new Set(
+      flows.flatMap(({ handle: { flow, state } }) =>
+        flow.reverses !== undefined || isFlowUnchanged(config, next, flow.name, state.listSourceTopics())
+          ? []
+          : [flow.name]
+      )
+    )
     const outdated = flows.filter(({ handle: { flow } }) => changed.has((flow.reverses ?? flow).name))
     const kept = new Map(flows.filter((one) => !outdated.includes(one)).map((one) => [one.handle.flow.name, one]))
     // The service has started, so a flow whose first start failed must go on retrying even if it is the only one left.

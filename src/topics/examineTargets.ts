@@ -192,7 +192,8 @@ const findOppositeFlow: Rule = Effect.fnUntraced(function*(one) {
 const findFanIn: Rule = Effect.fnUntraced(function*(one) {
   const { config, route: { sourceId, target: name, targetId: id } } = one
   const writers = (yield* listOtherWriters(one)).filter((writer) => writer.sourceId !== sourceId)
-  const listByUse = (use: Ownership["use"]) => writers.filter((writer) => writer.findOwnership({ name, id })?.use === use)
+  const listByUse = (use: Ownership["use"]) =>
+    writers.filter((writer) => writer.findOwnership({ name, id })?.use === use)
   const isInFile = (writer: OtherRoute): boolean => config.flows.some((flow) => flow.name === writer.flow)
   const owners = listByUse("owned")
   const other = [...owners, ...listByUse("shared")].find(isInFile) ?? owners[0]

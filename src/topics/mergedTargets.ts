@@ -83,7 +83,8 @@ export const findMergedTargets = Effect.fnUntraced(function*(
     const isManaged = managedNames.has(name)
     const isStored = isCurrent(MergedTopicRecord.get(records, [name]))
     // The flow that has owned the topic may be retired.
-    const isJoinable = isManaged || otherFlows.flows.some((other) => isCurrent(MergedTopicRecord.get(other.records, [name])))
+    const isJoinable = isManaged ||
+      otherFlows.flows.some((other) => isCurrent(MergedTopicRecord.get(other.records, [name])))
     const hasWriter = listWriters(name).some((writer) =>
       isCurrent(writer.targetId) && (isJoinable || isOwnedBy(writer, topic, byTarget.get(name) ?? []))
     )

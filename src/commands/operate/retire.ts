@@ -8,7 +8,12 @@ import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
 import { type CommandError, refuse } from "../../flow/commands/sender.ts"
 import type { JudgedFinding } from "../../flow/findings/verdict.ts"
 import { ClusterUnusable, isOutage } from "../../flow/errors.ts"
-import { planRetirement, planSourceRetirement, type RemainingBlocks, type RetiredResource } from "../session/send/retirement.ts"
+import {
+  planRetirement,
+  planSourceRetirement,
+  type RemainingBlocks,
+  type RetiredResource
+} from "../session/send/retirement.ts"
 import { inFlow, selectFlows } from "../selection.ts"
 import { listDirections } from "../../config/reverseFlow.ts"
 import { openSession, openTargetSession } from "../session/flowSession.ts"

@@ -95,7 +95,10 @@ it.live("the guide collects every sale once, while shops go offline, return, and
     const waitForSales = (...shops: ReadonlyArray<Shop>) =>
       waitForValues("the sales so far", central, "sales", shops.flatMap(({ sold }) => sold))
     const waitForPrices = (...shops: ReadonlyArray<Shop>) =>
-      Effect.forEach(shops, ({ kafka, name }) => waitForValues(`the prices in ${name}`, kafka, "central.prices", prices))
+      Effect.forEach(
+        shops,
+        ({ kafka, name }) => waitForValues(`the prices in ${name}`, kafka, "central.prices", prices)
+      )
     const listReloads = ({ stderr, stdout }: ShellJob) => (stdout + stderr).match(/(?<=reloaded \S+: )[\w ,;-]+/g) ?? []
     /** Sends SIGHUP to both processes, each of which must change nothing but this. */
     const reload = Effect.fnUntraced(function*(change: string) {

@@ -71,40 +71,43 @@ const makeWorld = Effect.gen(function*() {
 })
 
 describe("one service for many shops", () => {
-  itVirtual("adds a shop, and closes the one that has created the merged topic, without a restart of another", () =>
-    Effect.gen(function*() {
-      const { central, file, open, reload, retire, sell, shops, start, untilPrices } = yield* makeWorld
-      yield* open("shop1")
-      yield* Effect.scoped(Effect.gen(function*() {
-        yield* start
-        yield* sell("shop1")
-        yield* open("shop2")
-        assert.strictEqual(yield* reload, "started shop2-sales, shop2-prices")
-        yield* sell("shop1", "shop2")
-        yield* untilPrices("shop2", "ab")
+  itVirtual(
+    "adds a shop, and closes the one that has created the merged topic, without a restart of another",
+    () =>
+      Effect.gen(function*() {
+        const { central, file, open, reload, retire, sell, shops, start, untilPrices } = yield* makeWorld
+        yield* open("shop1")
+        yield* Effect.scoped(Effect.gen(function*() {
+          yield* start
+          yield* sell("shop1")
+          yield* open("shop2")
+          assert.strictEqual(yield* reload, "started shop2-sales, shop2-prices")
+          yield* sell("shop1", "shop2")
+          yield* untilPrices("shop2", "ab")
 
-        shops.get("shop1")!.stopBroker(1)
-        file.configure(listShopFlows("shop1"), { enabled: false })
-        assert.strictEqual(yield* reload, "stopped shop1-sales, shop1-prices")
-        yield* Effect.sleep("1 minute")
-        for (const flow of listShopFlows("shop1")) {
-          const { code, err, out } = yield* retire(flow)
-          assert.strictEqual(code, 1)
-          assert.match(out, /: deleted\n[^]* on "shop1" (is|are) left/, err)
-          assert.notMatch(out, FAILOVER_WORDS)
-        }
-        const { groups, topics } = central.state
-        assert.deepStrictEqual([...groups.keys(), ...topics.keys()].filter((name) => name.includes("shop1")), [])
-        file.removeShop("shop1")
-        yield* open("shop3")
-        shops.get("shop3")!.configure("topic", "sales", { "retention.ms": "9000000000" })
-        assert.strictEqual(yield* reload, "started shop3-sales, shop3-prices")
+          shops.get("shop1")!.stopBroker(1)
+          file.configure(listShopFlows("shop1"), { enabled: false })
+          assert.strictEqual(yield* reload, "stopped shop1-sales, shop1-prices")
+          yield* Effect.sleep("1 minute")
+          for (const flow of listShopFlows("shop1")) {
+            const { code, err, out } = yield* retire(flow)
+            assert.strictEqual(code, 1)
+            assert.match(out, /: deleted\n[^]* on "shop1" (is|are) left/, err)
+            assert.notMatch(out, FAILOVER_WORDS)
+          }
+          const { groups, topics } = central.state
+          assert.deepStrictEqual([...groups.keys(), ...topics.keys()].filter((name) => name.includes("shop1")), [])
+          file.removeShop("shop1")
+          yield* open("shop3")
+          shops.get("shop3")!.configure("topic", "sales", { "retention.ms": "9000000000" })
+          assert.strictEqual(yield* reload, "started shop3-sales, shop3-prices")
+          yield* sell("shop2", "shop3")
+        }))
+        yield* start
         yield* sell("shop2", "shop3")
-      }))
-      yield* start
-      yield* sell("shop2", "shop3")
-      assert.strictEqual(settingOf(central.state, "topic", "sales", "retention.ms"), "9000000000")
-    }))
+        assert.strictEqual(settingOf(central.state, "topic", "sales", "retention.ms"), "9000000000")
+      })
+  )
 
   itVirtual("lets a running flow join a topic that the flow of a later shop has created", () =>
     Effect.gen(function*() {

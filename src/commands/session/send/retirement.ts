@@ -112,7 +112,9 @@ export const planSourceRetirement = Effect.fnUntraced(
   function*(config: ResolvedConfig, flow: ResolvedFlow, outage: Error) {
     const source = yield* (yield* OpenCluster)(flow.source, sourceSettings(config, flow))
     if (yield* hasActiveMembers(source, flow.groupId)) return yield* stillRunning(`group ${flow.groupId} has members`)
-    const topics = [historyTopicName, offsetsTopicName, ledgerTopicName, controlTopicName].map((name) => name(flow.name))
+    const topics = [historyTopicName, offsetsTopicName, ledgerTopicName, controlTopicName].map((name) =>
+      name(flow.name)
+    )
     const left = `group ${leaderGroupId(flow.name)} and topics ${topics.join(", ")} on "${flow.target}" are left`
     return { deletions: yield* planGroup(source, flow.groupId), problems: [describeLeft(left, flow.target, outage)] }
   }
