@@ -27,7 +27,7 @@ const METERED_LISTENER = "METERED"
 const TIMEOUT_MS = 600_000
 
 /** Kafka's defaults, which the test kit lowers. */
-const BROKER_PROPERTIES = {
+export const BROKER_PROPERTIES = {
   "num.network.threads": "3",
   "num.io.threads": "8",
   "group.consumer.heartbeat.interval.ms": "5000",

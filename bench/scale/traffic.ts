@@ -33,6 +33,8 @@ export class TrafficMeter {
   /** Once it is set, the responses to this topic's fetches count in `controlBytesRead`. */
   controlTopicId: Buffer | null = null
   controlBytesRead = 0
+  /** Those that are open now. */
+  connections = 0
 
   reset(): void {
     this.apis.clear()
@@ -58,6 +60,8 @@ export class TrafficMeter {
       if (request !== undefined) this.#count(request.api, 0, size)
       if (request?.readsControl === true) this.controlBytesRead += size
     }
+    this.connections++
+    client.once("close", () => this.connections--)
     client.on("data", splitFrames(onRequest)).on("error", () => broker.destroy()).pipe(broker)
     broker.on("data", splitFrames(onResponse)).on("error", () => client.destroy()).pipe(client)
   }

@@ -7,17 +7,20 @@ import { makeWorkFolder, projectRoot } from "./paths.ts"
 import { startReaper } from "./reaper.ts"
 
 export interface MirrorMaker {
+  readonly pid: number
   readonly output: () => string
   /** SIGKILL by default. After SIGTERM it flushes its offsets and leaves its worker groups. */
   readonly stop: (signal?: NodeJS.Signals) => Promise<void>
 }
 
 const MAIN = "org.apache.kafka.connect.mirror.MirrorMaker"
+const SMALL_JVM = ["-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]
 
 /** Runs a main class that takes a properties file. */
 export const startWithMirrorMakerJars = async (
   main: string,
-  settings: Readonly<Record<string, string>>
+  settings: Readonly<Record<string, string>>,
+  jvm: ReadonlyArray<string> = SMALL_JVM
 ): Promise<MirrorMaker> => {
   const jars = await promisify(execFile)(join(projectRoot, "scripts/mirror-maker-jars.sh"), [], { timeout: 600_000 })
   const folder = makeWorkFolder("mirror-maker")
@@ -27,7 +30,7 @@ export const startWithMirrorMakerJars = async (
   const reaper = startReaper([folder])
   const child = spawn(
     java,
-    ["-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", join(jars.stdout.trim(), "*"), main, file],
+    [...jvm, "-cp", join(jars.stdout.trim(), "*"), main, file],
     { stdio: ["ignore", "pipe", "pipe"] }
   )
   if (child.pid !== undefined) reaper.watch([child.pid])
@@ -35,6 +38,7 @@ export const startWithMirrorMakerJars = async (
   for (const stream of [child.stdout, child.stderr]) stream.on("data", (chunk: Buffer) => chunks.push(chunk.toString()))
   const ended = new Promise<void>((resolve) => child.once("close", () => resolve()))
   return {
+    pid: child.pid ?? -1,
     output: () => chunks.join(""),
     stop: async (signal = "SIGKILL") => {
       child.kill(signal)
@@ -46,7 +50,7 @@ export const startWithMirrorMakerJars = async (
 }
 
 /** Runs it with these settings beside what a single broker needs. */
-export const startMirrorMaker = (settings: Readonly<Record<string, string>>): Promise<MirrorMaker> =>
+export const startMirrorMaker = (settings: Readonly<Record<string, string>>, jvm = SMALL_JVM): Promise<MirrorMaker> =>
   startWithMirrorMakerJars(MAIN, {
     "replication.factor": "1",
     "checkpoints.topic.replication.factor": "1",
@@ -56,4 +60,4 @@ export const startMirrorMaker = (settings: Readonly<Record<string, string>>): Pr
     "status.storage.replication.factor": "1",
     "config.storage.replication.factor": "1",
     ...settings
-  })
+  }, jvm)

@@ -1,0 +1,53 @@
+/** The two mirrors, each with a flow from every site for its sales, and one to it for the prices. */
+import { startMirrorMaker } from "../../test/kit/mirrorMaker.ts"
+import { startOnceover } from "../../test/kit/onceover.ts"
+import type { Site } from "./clusters.ts"
+
+export const SALES = "sales"
+export const PRICES = "prices"
+
+export interface Chain {
+  readonly centre: Site
+  readonly sites: ReadonlyArray<Site>
+  /** Extra settings of onceover's flows. */
+  readonly flow: Readonly<Record<string, string>>
+}
+
+export interface ChainMirror {
+  readonly pid: number
+  readonly output: () => string
+  readonly stop: () => Promise<void>
+}
+
+const listFlows = ({ centre, sites }: Chain) =>
+  sites.flatMap(({ alias }) => [
+    { source: alias, target: centre.alias, topics: SALES },
+    { source: centre.alias, target: alias, topics: PRICES }
+  ])
+
+const startOwn = async (chain: Chain): Promise<ChainMirror> => {
+  const clusters = [chain.centre, ...chain.sites].map(({ alias, metered }) => [alias, { "bootstrap.servers": metered }])
+  const flows = listFlows(chain).map((flow) => ({ ...flow, "failover.enabled": false, ...chain.flow }))
+  const { dispose, output, pid } = await startOnceover({ config: { clusters: Object.fromEntries(clusters), flows } })
+  return { pid, output, stop: dispose }
+}
+
+/** It does nothing but copy records, which favors it. */
+const startPeer = (chain: Chain): Promise<ChainMirror> => {
+  const all = [chain.centre, ...chain.sites]
+  return startMirrorMaker({
+    clusters: all.map(({ alias }) => alias).join(","),
+    ...Object.fromEntries(all.map(({ alias, metered }) => [`${alias}.bootstrap.servers`, metered])),
+    ...Object.fromEntries(
+      listFlows(chain).flatMap(({ source, target, topics }) => [
+        [`${source}->${target}.enabled`, "true"],
+        [`${source}->${target}.topics`, topics]
+      ])
+    ),
+    "emit.heartbeats.enabled": "false",
+    "emit.checkpoints.enabled": "false",
+    "sync.topic.acls.enabled": "false"
+  }, ["-Xmx8g"])
+}
+
+export const MIRRORS = { onceover: startOwn, mm2: startPeer } as const
