@@ -54,7 +54,9 @@ const fill = async (site: Site, topic: string): Promise<void> => {
 
 /** An idle mirror that has never worked would be cheap too. */
 const awaitCopies = async ({ centre, sites }: Chain, mirror: ChainMirror): Promise<void> => {
-  const copies = sites.flatMap((site) => [[centre, `${site.alias}.${SALES}`], [site, `${centre.alias}.${PRICES}`]] as const)
+  const copies = sites.flatMap((site) =>
+    [[centre, `${site.alias}.${SALES}`], [site, `${centre.alias}.${PRICES}`]] as const
+  )
   for (const [cluster, topic] of copies) {
     await until(async () => (await endOffsets(cluster, topic)).filter((end) => end > 0).length === PARTITIONS, {
       what: () => `${topic} on ${cluster.alias}; the mirror's output ends with\n${mirror.output().slice(-3_000)}`,
@@ -93,8 +95,13 @@ const measureWindow = async ({ centre, sites }: Chain, site: Site, { pid }: Chai
 
 const measure = Effect.fnUntraced(function*(count: number) {
   const isReal = values.kafka === "real"
-  const [centre, first] = yield* Effect.all([startSite("centre", isReal), startSite("shop1", isReal)], { concurrency: 2 })
-  const others = yield* Effect.forEach(Array.from({ length: count - 1 }, (_, n) => `shop${n + 2}`), (alias) => startSite(alias, false))
+  const [centre, first] = yield* Effect.all([startSite("centre", isReal), startSite("shop1", isReal)], {
+    concurrency: 2
+  })
+  const others = yield* Effect.forEach(
+    Array.from({ length: count - 1 }, (_, n) => `shop${n + 2}`),
+    (alias) => startSite(alias, false)
+  )
   const flow = Object.fromEntries(values.flow.map((setting) => setting.split("=")))
   const chain: Chain = { centre, sites: [first, ...others], flow }
   return yield* Effect.promise(async () => {

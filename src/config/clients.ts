@@ -1,4 +1,5 @@
 /** A flow's client settings: those of the cluster, with the flow's overrides applied. */
+import { hash } from "node:crypto"
 import { Effect } from "effect"
 import { type Codec, codecs } from "../kafka/wire/batch/recordBatch.ts"
 import { groupOffsetReset } from "./flowStart.ts"
@@ -56,3 +57,7 @@ export const rereadSecrets = (
     return { ...settings, ...Object.fromEntries(Object.entries(current).filter(([key]) => LOGIN_SETTING.test(key))) }
   })
 }
+
+/** Clients with the same identity see the same topics and records, so they may share what they have read. */
+export const identifyClient = (alias: string, settings: Readonly<Record<string, unknown>>): string =>
+  hash("sha256", JSON.stringify([alias, settings]))

@@ -1,6 +1,13 @@
 /** Connects a flow to its two clusters, and checks that it can use its group. */
 import { Effect, type Scope } from "effect"
-import { adminSettings, rereadSecrets, type SelectSettings, sourceSettings, targetSettings } from "../config/clients.ts"
+import {
+  adminSettings,
+  identifyClient,
+  rereadSecrets,
+  type SelectSettings,
+  sourceSettings,
+  targetSettings
+} from "../config/clients.ts"
 import { isRouter } from "../config/transforms.ts"
 import { rememberCluster } from "../config/sameCluster.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
@@ -60,17 +67,16 @@ const openClient = (
   config: ResolvedConfig,
   flow: ResolvedFlow,
   end: "source" | "target",
-  select: SelectSettings,
-  role: string = end
+  select: SelectSettings
 ) =>
   OpenCluster.use((open) =>
     nameCluster(flow, end, open(flow[end], select(config, flow), rereadSecrets(config, flow, select)))
-  ).pipe(Effect.tap((cluster) => keepControlTopics(cluster, `${role} of ${flow.name}`)))
+  ).pipe(Effect.tap((cluster) => keepControlTopics(cluster, identifyClient(flow[end], select(config, flow)))))
 
 const openTarget = Effect.fnUntraced(function*(config: ResolvedConfig, flow: ResolvedFlow) {
   const target = yield* openClient(config, flow, "target", targetSettings)
   const targetAdmin = Object.keys(flow.adminOverrides).length > 0
-    ? yield* openClient(config, flow, "target", (...of) => adminSettings(...of, "target"), "admin")
+    ? yield* openClient(config, flow, "target", (...of) => adminSettings(...of, "target"))
     : target
   return { target, targetAdmin }
 })

@@ -1,7 +1,8 @@
-/** Lets the flows of a short read-only command share connections and metadata. Running flows never share them. */
+/** Lets the flows of a short read-only command share connections and metadata. Running flows have their own clients. */
 import { Context, Effect, Scope } from "effect"
 import { makeCluster } from "../kafka/wire/client/clusterClient.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
+import { identifyClient } from "../config/clients.ts"
 
 /** How a flow gets a cluster client. By default it gets a new one, which closes with the flow's scope. */
 export const OpenCluster = Context.Reference<typeof makeCluster>("onceover/OpenCluster", {
@@ -32,7 +33,7 @@ export const shareClusters = <A, E>(work: Effect.Effect<A, E>): Effect.Effect<A,
   Effect.scopedWith((scope) => {
     const clients = new Map<string, ReturnType<typeof makeCluster>>()
     const open: typeof makeCluster = Effect.fnUntraced(function*(alias, settings) {
-      const key = JSON.stringify([alias, settings])
+      const key = identifyClient(alias, settings)
       const candidate = yield* Effect.cached(
         Scope.provide(Effect.flatMap(makeCluster(alias, settings), toShared), scope)
       )

@@ -9,10 +9,13 @@ import { observeLag, type ProgressTracker } from "./lag.ts"
 import { LagAges } from "./lagAge.ts"
 import { findCause } from "../flow/findings/finding.ts"
 import { type FlowProblem, NOT_LOGGED, type ProblemOwner } from "../flow/status/problems.ts"
+import { CurrentPace } from "../util/pace.ts"
 
 export type LagMetrics = Pick<FlowMetrics, "forgetTopic" | "lagSeconds" | "secondsAtRisk" | "unknownLag">
 
 const LAG_INTERVAL_MS = 5_000
+/** Half the time after which a lag is stale. */
+const IDLE_LAG_INTERVAL_MS = 10_000
 /** Every so many polls include the partitions that are caught up, because an operator may have reset the flow's group. */
 const POLLS_PER_FULL_POLL = 24
 
@@ -89,7 +92,7 @@ export const watchLag = (parts: ProgressTracker, metrics: LagMetrics): Effect.Ef
   const publishMeanwhile = Effect.schedule(publish, Schedule.spaced(LAG_INTERVAL_MS))
   return Effect.raceFirst(poll, publishMeanwhile).pipe(
     Effect.andThen(publish),
-    Effect.andThen(Effect.sleep(LAG_INTERVAL_MS)),
+    Effect.andThen(CurrentPace.use(({ isIdle }) => Effect.sleep(isIdle ? IDLE_LAG_INTERVAL_MS : LAG_INTERVAL_MS))),
     Effect.forever
   )
 }

@@ -13,6 +13,7 @@ import type { FlowState } from "../flow/status/flowState.ts"
 import { SourceEndRecord } from "./controlRecords.ts"
 import type { ProgressTracker } from "./lag.ts"
 import { type LagMetrics, watchLag } from "./lagWatch.ts"
+import { repeatAfterRest } from "../util/pace.ts"
 
 const POLL_MS = 1_000
 /** Three intervals of `watchLag`. */
@@ -108,5 +109,5 @@ export const watchAndStoreLag = (
     Effect.catch(({ message }) => Effect.sync(() => log("debug", `could not store the last known lag: ${message}`)))
   )
 
-  return Effect.raceFirst(watchLag({ ...progress, onEnds }, metrics), Effect.forever(Effect.delay(store, POLL_MS)))
+  return Effect.raceFirst(watchLag({ ...progress, onEnds }, metrics), repeatAfterRest(store, POLL_MS))
 }

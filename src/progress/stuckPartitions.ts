@@ -30,6 +30,7 @@ import { poll } from "../kafka/wire/poll.ts"
 import { failAfter } from "../util/timeout.ts"
 import { plainError } from "../util/plainError.ts"
 import type { ProblemOwner } from "../flow/status/problems.ts"
+import { repeatAfterRest } from "../util/pace.ts"
 
 export interface StuckPartitionsOptions
   extends Pick<SourceMonitor, "cluster" | "committed" | "groupId" | "log" | "state">
@@ -212,7 +213,7 @@ export class StuckPartitions {
   }
 
   get watch(): Effect.Effect<never> {
-    return Effect.forever(Effect.delay(Effect.ignore(this.#check), CHECK_MS))
+    return repeatAfterRest(Effect.ignore(this.#check), CHECK_MS)
   }
 
   /** Returns false while the group has members. */

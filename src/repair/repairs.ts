@@ -31,6 +31,7 @@ import { fetchHole, isOverdue, isRepair } from "../mirror/sources/fetchHole.ts"
 import type { OnProblems } from "../flow/control/tasks.ts"
 import { findHoles } from "./holes.ts"
 import type { Log } from "../util/log.ts"
+import { repeatAfterRest } from "../util/pace.ts"
 
 /** The current state of a source partition in the share group and in the log. */
 export interface RepairPartitionState extends SourcePartition {
@@ -175,7 +176,7 @@ export class Repairs {
 
   /** Passes on what the last check could not do, every few seconds. */
   readonly watchProblems = (onProblems: OnProblems): Effect.Effect<never> =>
-    Effect.forever(Effect.delay(Effect.suspend(() => onProblems(this.#problems)), REPORT_INTERVAL_MS))
+    repeatAfterRest(Effect.suspend(() => onProblems(this.#problems)), REPORT_INTERVAL_MS)
 
   /** Records the result of a delivery. Its partition is checked again once all its offsets have a result. */
   readonly acknowledge = (delivery: Delivery, acks: ReadonlyArray<OffsetAck>): AckSummary => {

@@ -45,6 +45,8 @@ import { offsetModeOf } from "../config/offsetMode.ts"
 import type { FlowError } from "./errors.ts"
 import { describeForLog, findCause } from "../flow/findings/finding.ts"
 import { makeHiddenTopicCheck, showHiddenTopics } from "./hiddenTopics.ts"
+import { watchIdleness } from "./idleFlow.ts"
+import { rest } from "../util/pace.ts"
 
 /** The refresh interval while a target topic could not be created: a quota or a missing ACL may pass. */
 const RETRY_MISSING_MS = 10_000
@@ -100,6 +102,7 @@ const mirror = Effect.gen(function*() {
     followStoredGaps,
     runLeaderTasks,
     watchForReplacedClusters,
+    watchIdleness,
     watchAndStoreLag(progress, yield* Control, (yield* Flow).metrics),
     catchUp === null ? Effect.void : awaitCaughtUp(catchUp, progress),
     ledger.background
@@ -132,14 +135,15 @@ const retryAfterDeletion = <A, E, R>(step: Effect.Effect<A, E, R>, mayRetry = ()
  * changes `turns`. A failed refresh is reported, and retried at the next interval.
  */
 const refreshTopics = Effect.fnUntraced(function*(progress: ProgressTracker) {
-  const { flow: { refreshTopicsIntervalMs: intervalMs }, state } = yield* Flow
+  const { config, flow, state } = yield* Flow
+  const intervalMs = flow.refreshTopicsIntervalMs
   const { guards, refillGate: { needsRefresh }, topics } = yield* Topics
   const { controlLog, follower, leadership } = yield* Control
   // Problems, and the topics of a reversed flow, depend on more than the lists of topics.
-  const mayRelyOnLeader = (): boolean =>
-    !leadership.leads() && follower.commands.turns === "" &&
-    topics.blocked.length + guards.listProblems(() => true).length === 0
-  const refresh = shareRefresh({ clusters: yield* Clusters, controlLog }, topics.refresh, mayRelyOnLeader)
+  const isPlain = (): boolean =>
+    follower.commands.turns === "" && topics.blocked.length + guards.listProblems(() => true).length === 0
+  const connected = { clusters: yield* Clusters, config, controlLog, flow }
+  const refresh = shareRefresh(connected, topics.refresh, { isPlain, leads: leadership.leads })
   // The first refresh may precede a change of direction.
   let directions = ""
   // A lane has found a recreated copy, and waits for a refresh.
@@ -147,7 +151,7 @@ const refreshTopics = Effect.fnUntraced(function*(progress: ProgressTracker) {
   while (true) {
     const isWaiting = topics.blocked.length > 0 || isOverdue ||
       guards.listProblems(() => true).some(({ code }) => code === "copy-refilling")
-    const due = Effect.sleep(isWaiting ? Math.min(intervalMs, RETRY_MISSING_MS) : intervalMs)
+    const due = isWaiting ? Effect.sleep(Math.min(intervalMs, RETRY_MISSING_MS)) : rest(intervalMs)
     yield* Effect.raceAllFirst([due, needsRefresh.await, follower.until(({ turns }) => turns !== directions)])
     directions = follower.commands.turns
     isOverdue = needsRefresh.closeUnsafe() || isOverdue

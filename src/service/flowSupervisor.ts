@@ -33,6 +33,7 @@ import { findCause } from "../flow/findings/finding.ts"
 import { unwrapThrown } from "../mirror/transforms/userErrors.ts"
 import { makeLog } from "../util/log.ts"
 import type { FlowProblem } from "../flow/status/problems.ts"
+import { CurrentPace, Pace } from "../util/pace.ts"
 
 export interface Supervised {
   readonly handle: FlowHandle
@@ -73,6 +74,7 @@ export const superviseFlow = (supervised: Supervised, supervision: Supervision):
     yield* repeatRuns(supervised, supervision)
   }).pipe(
     Effect.scoped,
+    Effect.provideService(CurrentPace, new Pace()),
     Effect.annotateLogs({ flow: supervised.handle.flow.name }),
     // A flow runs for weeks. Under the span that has started it, its periodic tasks would make one trace that never ends.
     Effect.updateContext((services: Context.Context<never>) => Context.omit(Tracer.ParentSpan)(services))

@@ -22,6 +22,7 @@ import { partitionName } from "../kafka/wire/partitionName.ts"
 import { aboutTopic } from "../flow/findings/finding.ts"
 import { GATHER_MS } from "../flow/status/flowState.ts"
 import type { ProblemOwner } from "../flow/status/problems.ts"
+import { rest } from "../util/pace.ts"
 
 export interface ChosenBinding {
   readonly candidate: BindingCandidate
@@ -158,7 +159,7 @@ export const watchGuarantee = (options: GuaranteeWatchOptions): Effect.Effect<Gu
     let before = chosen.features
     let sinceMs = 0
     while (true) {
-      yield* Effect.sleep(flow.refreshTopicsIntervalMs)
+      yield* rest(flow.refreshTopicsIntervalMs)
       sinceMs += flow.refreshTopicsIntervalMs
       const now = yield* fetchBothFeatures(clusters)
       const differs = now !== null && before !== null && now !== before

@@ -15,6 +15,7 @@ import { offsetsTopicName } from "../offsets/offsetsTopic.ts"
 import { OpenTransactions } from "../progress/openTransactions.ts"
 import type { OnProblems } from "../flow/control/tasks.ts"
 import type { Log } from "../util/log.ts"
+import { repeatAfterRest } from "../util/pace.ts"
 
 export interface HangingWatchOptions {
   readonly target: Cluster
@@ -70,5 +71,5 @@ export const watchHangingTransactions = (options: HangingWatchOptions): Effect.E
     Effect.catch(({ message }) => Effect.succeed([`could not check the target for hanging transactions: ${message}`])),
     Effect.flatMap(onProblems)
   )
-  return Effect.ensuring(Effect.forever(Effect.andThen(Effect.sleep(POLL_MS), pollAndReport)), target.release(purpose))
+  return Effect.ensuring(repeatAfterRest(pollAndReport, POLL_MS), target.release(purpose))
 }

@@ -23,6 +23,7 @@ import { RunningLanesRecord } from "./takeOver.ts"
 import { failAfter } from "../util/timeout.ts"
 import { toDoneLookup } from "../gaps/doneLookup.ts"
 import { Unavailable } from "../flow/errors.ts"
+import { repeatAfterRest } from "../util/pace.ts"
 
 const TIMEOUT_MS = 60_000
 const READERS_INTERVAL_MS = 10_000
@@ -107,7 +108,7 @@ const watchReaders = Effect.gen(function*() {
     })
     readers = assigned === undefined ? null : Map.groupBy(assigned, ({ name }) => name)
   })
-  yield* Effect.forkChild(Effect.forever(Effect.delay(refresh, READERS_INTERVAL_MS)))
+  yield* Effect.forkChild(repeatAfterRest(refresh, READERS_INTERVAL_MS))
   return (name: string) => readers && (readers.get(name) ?? []).map(({ process }) => process)
 })
 

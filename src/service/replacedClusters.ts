@@ -9,6 +9,7 @@ import type { FlowProblem } from "../flow/status/problems.ts"
 import { adviseOnNewTarget } from "../topics/freshStart.ts"
 import { assertSameSource, findOtherSource } from "../topics/sourceCluster.ts"
 import { Clusters, Control, Flow } from "./services.ts"
+import { repeatAfterRest } from "../util/pace.ts"
 
 const INTERVAL_MS = 5_000
 
@@ -46,7 +47,7 @@ const watchCluster = Effect.fnUntraced(function*(end: FlowEnd) {
     report([problem])
   })
   // Only a request to the target can fail. That outage has its own report, and the next check tries again.
-  const checks = Effect.forever(Effect.delay(Effect.ignore(check), INTERVAL_MS))
+  const checks = repeatAfterRest(Effect.ignore(check), INTERVAL_MS)
   return yield* Effect.ensuring(checks, Effect.sync(() => report([])))
 })
 

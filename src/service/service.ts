@@ -33,6 +33,8 @@ import { checkConditions, reportStatus } from "./summary/report.ts"
 import { inheritIdentities } from "../config/sameCluster.ts"
 import { listDirections } from "../config/reverseFlow.ts"
 import type { FlowError } from "./errors.ts"
+import { shareControlTopics } from "../flow/control/otherControlTopics.ts"
+import { shareListings } from "../topics/recentListings.ts"
 
 export interface ServiceOptions {
   /** Exit once every record that the source had at the start is mirrored and acknowledged. */
@@ -91,50 +93,54 @@ export const runService = (
   Effect.scoped(Effect.flatMap(startService(config, options, run), (service) => service.ended))
 
 /** Starts every enabled flow. Fails if none is enabled, or if the HTTP server or the metrics exporter cannot start. */
-export const startService = Effect.fnUntraced(function*(
-  given: ResolvedConfig,
-  options: ServiceOptions = { untilCaughtUp: false },
-  run: RunFlow = runFlow
-): Effect.fn.Return<RunningService, ServiceError, Scope.Scope> {
-  const config = withRemedyPath(given)
-  const startedAtMs = yield* Clock.currentTimeMillis
-  const enabled = config.flows.filter((flow) => flow.enabled)
-  if (enabled.length === 0) return yield* new ServiceError({ lines: [`${config.path}: no flow is enabled`] })
-  const running: Running = { config, flows: [], url: null }
-  // The status is served before the first flows are launched. Only `running` keeps them after that, so that a reload frees them.
-  let prepared: ReadonlyArray<Supervised> = []
-  const all = (): ReadonlyArray<Supervised> => running.flows.length === 0 ? prepared : running.flows
-  const handles = () => all().map(({ handle }) => handle)
-  const { launch, noFlowStarted, prepare, start } = yield* makeLauncher(running, all, options, run)
-  yield* registerProcessMetrics(VERSION)
-  const collector = yield* toServiceError(exportMetrics(VERSION, nameInstance(config)))
-  if (collector !== null) yield* Effect.logInfo(`exporting metrics to ${collector}`)
-  prepared = yield* Effect.forEach(enabled, prepare)
-  const status = yield* serveStatus(running, handles, startedAtMs)
-  // The scope keeps this effect and its result, so neither may refer to the first flows.
-  yield* Effect.acquireRelease(
-    Effect.map(Effect.suspend(() => Effect.forEach(prepared, launch)), (flows) => {
-      running.flows = flows
-    }),
-    () => stop(running.flows, running.config.shutdownTimeoutMs)
-  )
-  yield* Effect.forkScoped(
-    releaseIdleMemory({ mirrored: () => handles().reduce((sum, { state }) => sum + state.mirrored, 0) })
-  )
-  // An effect would keep its arguments, but a fiber that has ended keeps only its result.
-  const started = Fiber.join(yield* Effect.forkDetach(awaitFirstStarts(prepared)))
-  prepared = []
-  if (options.untilCaughtUp) return { status, started, ended: Effect.andThen(started, awaitAllCaughtUp(running)) }
-  const reloads = yield* Effect.forkScoped(
-    Effect.andThen(started, followReloads(running, options, start))
-  )
-  const lastEnded = Effect.flatMap(Fiber.await(reloads), () => awaitAll(running.flows))
-  const end = Effect.flatMap(
-    Effect.raceFirst(lastEnded, Deferred.await(noFlowStarted)),
-    () => failUnlessStopped(running.flows)
-  )
-  return { status, started, ended: Effect.andThen(started, end) }
-})
+export const startService = Effect.fnUntraced(
+  function*(
+    given: ResolvedConfig,
+    options: ServiceOptions = { untilCaughtUp: false },
+    run: RunFlow = runFlow
+  ): Effect.fn.Return<RunningService, ServiceError, Scope.Scope> {
+    const config = withRemedyPath(given)
+    const startedAtMs = yield* Clock.currentTimeMillis
+    const enabled = config.flows.filter((flow) => flow.enabled)
+    if (enabled.length === 0) return yield* new ServiceError({ lines: [`${config.path}: no flow is enabled`] })
+    const running: Running = { config, flows: [], url: null }
+    // The status is served before the first flows are launched. Only `running` keeps them after that, so that a reload frees them.
+    let prepared: ReadonlyArray<Supervised> = []
+    const all = (): ReadonlyArray<Supervised> => running.flows.length === 0 ? prepared : running.flows
+    const handles = () => all().map(({ handle }) => handle)
+    const { launch, noFlowStarted, prepare, start } = yield* makeLauncher(running, all, options, run)
+    yield* registerProcessMetrics(VERSION)
+    const collector = yield* toServiceError(exportMetrics(VERSION, nameInstance(config)))
+    if (collector !== null) yield* Effect.logInfo(`exporting metrics to ${collector}`)
+    prepared = yield* Effect.forEach(enabled, prepare)
+    const status = yield* serveStatus(running, handles, startedAtMs)
+    // The scope keeps this effect and its result, so neither may refer to the first flows.
+    yield* Effect.acquireRelease(
+      Effect.map(Effect.suspend(() => Effect.forEach(prepared, launch)), (flows) => {
+        running.flows = flows
+      }),
+      () => stop(running.flows, running.config.shutdownTimeoutMs)
+    )
+    yield* Effect.forkScoped(
+      releaseIdleMemory({ mirrored: () => handles().reduce((sum, { state }) => sum + state.mirrored, 0) })
+    )
+    // An effect would keep its arguments, but a fiber that has ended keeps only its result.
+    const started = Fiber.join(yield* Effect.forkDetach(awaitFirstStarts(prepared)))
+    prepared = []
+    if (options.untilCaughtUp) return { status, started, ended: Effect.andThen(started, awaitAllCaughtUp(running)) }
+    const reloads = yield* Effect.forkScoped(
+      Effect.andThen(started, followReloads(running, options, start))
+    )
+    const lastEnded = Effect.flatMap(Fiber.await(reloads), () => awaitAll(running.flows))
+    const end = Effect.flatMap(
+      Effect.raceFirst(lastEnded, Deferred.await(noFlowStarted)),
+      () => failUnlessStopped(running.flows)
+    )
+    return { status, started, ended: Effect.andThen(started, end) }
+  },
+  shareControlTopics,
+  shareListings
+)
 
 /** A flow starts in two steps: `prepare` creates its state and its metrics, and `launch` forks its supervisor. `start` does both. */
 const makeLauncher = Effect.fnUntraced(function*(

@@ -1,8 +1,9 @@
 /** Polls the applications' share groups for the lanes. Each process polls by itself, so that it knows before its first write. */
-import { Deferred, Effect, Schedule } from "effect"
+import { Deferred, Effect } from "effect"
 import type { FlowProblem, ProblemOwner } from "../flow/status/problems.ts"
 import { type ClusterRole, ShareReaders } from "../sync/shareReaders.ts"
 import { Clusters, Control, Flow, Topics } from "./services.ts"
+import { rest } from "../util/pace.ts"
 
 const REFRESH_MS = 30_000
 /** The interval of the report, and of the poll while a cluster's groups are unknown. */
@@ -37,7 +38,7 @@ export const watchShareReaders = Effect.gen(function*() {
     const tried = yield* Deferred.make<void>()
     yield* readers.refresh(role).pipe(
       Effect.andThen(Deferred.succeed(tried, undefined)),
-      Effect.andThen(() => Effect.sleep(readers.unread.has(role) ? CHECK_MS : REFRESH_MS)),
+      Effect.andThen(() => readers.unread.has(role) ? Effect.sleep(CHECK_MS) : rest(REFRESH_MS)),
       Effect.forever,
       Effect.forkScoped
     )
@@ -54,7 +55,7 @@ export const watchShareReaders = Effect.gen(function*() {
   })
   const firstTries = yield* Effect.forEach(readers.roles, watch)
   yield* Effect.addFinalizer(() => Effect.sync(() => state.problems.withdraw(OWNER)))
-  yield* Effect.forkScoped(Effect.repeat(report, Schedule.spaced(CHECK_MS)))
+  yield* Effect.forkScoped(Effect.forever(Effect.andThen(report, rest(CHECK_MS))))
   const awaitFirstResult = Effect.forEach(firstTries, Deferred.await).pipe(
     Effect.timeoutOption(FIRST_RESULT_TIMEOUT_MS),
     Effect.asVoid

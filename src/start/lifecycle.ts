@@ -42,6 +42,7 @@ import { isChecking, planEndOfCheck, planStartOfCheck } from "../repair/checkedO
 import { planEvidenceRemovals } from "../repair/storedAsDone.ts"
 import { RepairBacklog } from "../repair/backlog.ts"
 import { watchLedger } from "./ledgerWatch.ts"
+import { repeatAfterRest } from "../util/pace.ts"
 
 export interface LedgerLifecycleOptions {
   readonly reportDeleted: NonNullable<Ordering["reportDeleted"]>
@@ -141,7 +142,7 @@ export const beginWithoutLedger = (options: LedgerLifecycleOptions): Effect.Effe
 const repeatInBackground = (step: Effect.Effect<void, WireError | BindingStopped>) =>
   Effect.andThen(
     Effect.ignore(step),
-    Effect.forkScoped(Effect.forever(Effect.delay(Effect.ignore(step), BYPASS_POLL_MS)))
+    Effect.forkScoped(repeatAfterRest(Effect.ignore(step), BYPASS_POLL_MS))
   )
 
 /** Share mode with the ledger. If the flow has last run without it, the backlog shows which offsets the ledger must not adopt. */
@@ -225,7 +226,7 @@ const openForMode = Effect.fnUntraced(function*(
     ...plain,
     progress: makeLedgerProgress({ ...group, ledger }),
     startAt: withTopicStart(makeLedgerStartAt(ledger, group.firstOffset, adopt, log)),
-    background: Effect.raceFirst(Effect.forever(Effect.delay(poll, BYPASS_POLL_MS)), plain.background)
+    background: Effect.raceFirst(repeatAfterRest(poll, BYPASS_POLL_MS), plain.background)
   }
 })
 

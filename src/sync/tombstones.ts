@@ -24,6 +24,7 @@ import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { CLEANUP_POLICY } from "../topics/topicLimits.ts"
 import { loopsBack, mayWriteTo } from "../topics/topology.ts"
 import { countTurns, findEarlierRecords } from "./configHistory.ts"
+import { rest } from "../util/pace.ts"
 
 export type TombstoneCheck = NonNullable<ReturnType<typeof TombstoneCheckRecord.get>>
 
@@ -42,7 +43,7 @@ export interface CompactedTopic extends MirroredTopic {
 
 export type KeyedFlow = Pick<ConnectedFlow, "config" | "flow" | "clusters">
 
-const WATCH_INTERVAL = "30 seconds"
+const WATCH_INTERVAL_MS = 30_000
 /** Every start reads the whole control topic, so a check is renewed only a few times per delete.retention.ms. */
 const RENEWALS = 10
 const MIN_RENEWAL_MS = 60_000
@@ -167,7 +168,7 @@ export const watchTombstones = (
   return pass.pipe(
     Effect.match({ onSuccess: () => [], onFailure: ({ message }) => [`could not track the tombstones: ${message}`] }),
     Effect.flatMap(onProblems),
-    Effect.andThen(Effect.sleep(WATCH_INTERVAL)),
+    Effect.andThen(rest(WATCH_INTERVAL_MS)),
     Effect.forever
   )
 }

@@ -30,8 +30,9 @@ import { listEverStoredTopics } from "./storedTopics.ts"
 import { findTargetId, listStoredRoutes } from "./targetIds.ts"
 import { readControlTopic, type UnreadFlow } from "../flow/control/otherControlTopics.ts"
 import { indexOwnership } from "./ownership.ts"
+import { isSameCluster, mayBeSameCluster } from "../config/sameCluster.ts"
 
-type SearchingFlow = Pick<ConnectedFlow, "clusters" | "controlLog" | "flow">
+type SearchingFlow = Pick<ConnectedFlow, "clusters" | "config" | "controlLog" | "flow">
 type FlowProfile = NonNullable<ReturnType<typeof FlowProfileRecord.get>>
 
 export interface FlowLoop {
@@ -229,14 +230,18 @@ export const findLoops = (
   { onSource, topics }: { readonly onSource: ReadonlySet<string>; readonly topics: ReadonlyArray<MirroredTopic> },
   lacksHeader = passesOnCopies(searching.flow)
 ) => {
-  const { clusters, flow } = searching
+  const { clusters, config, flow } = searching
   // Cuts keep a flow and its reverse flow from looping. With equal offsets, a loop blocks its partition.
   const isExempt = flow.reverses !== undefined || offsetModeOf(flow).resumesFromTarget || topics.length === 0
   // If both aliases name one cluster, the source has this flow's own control topic too.
   const own = [oppositeOf(flow).name, ...clusters.sourceId === clusters.targetId ? [flow.name] : []]
+  // A centre has the control topics of all its sites' flows. Requesting each one's group would cost the square of their number.
+  const isFromThirdCluster = ({ enabled, source, target }: ResolvedFlow): boolean =>
+    enabled && isSameCluster(config, target, flow.source) && !mayBeSameCluster(config, source, flow.target)
+  const excluded = new Set([...own, ...config.flows.filter(isFromThirdCluster).map(({ name }) => name)])
   const others = isExempt ? [] : [...onSource].flatMap((topic) => flowOfControlTopic(topic) ?? [])
   return Effect.forEach(
-    others.filter((name) => !own.includes(name)),
+    others.filter((name) => !excluded.has(name)),
     (name) => findLoopWith(searching, topics, name, lacksHeader),
     { concurrency: CONCURRENCY }
   ).pipe(Effect.map((found): ReadonlyArray<FlowLoop> => found.flat()))

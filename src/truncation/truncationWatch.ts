@@ -75,6 +75,7 @@ import {
 } from "./reports.ts"
 import { RestoreEvidence } from "./restoreEvidence.ts"
 import { planGapRemoval, planGapResets, planSkipRemovals, type ReusedOffsets } from "./reusedOffsets.ts"
+import { rest } from "../util/pace.ts"
 
 export interface WatchedFlow
   extends
@@ -556,7 +557,7 @@ export class TruncationWatch {
   /** Keeps some stored batches recent, for a start after a kill. */
   get #storeRecentBatches(): Effect.Effect<never> {
     return Effect.gen({ self: this }, function*() {
-      yield* Effect.sleep(STORE_INTERVAL_MS)
+      yield* rest(STORE_INTERVAL_MS)
       const selected = this.#budget.select(yield* nowMs).filter((watch) =>
         this.#findWatch(toSourcePartition(watch.at)) === watch
       )

@@ -38,6 +38,7 @@ import { LeaderHeartbeatRecord } from "./verdictRecords.ts"
 import { HEARTBEAT_INTERVAL_MS, VerdictWriter } from "./verdictWriter.ts"
 import { findOutageStart, OutageSymptoms } from "./outageSymptoms.ts"
 import { TOPIC_REFRESH } from "../../topics/flowTopics.ts"
+import { rest } from "../../util/pace.ts"
 
 /** The first check, also after a command, waits for the sync tasks, whose pending work would be findings. */
 const FIRST_DELAY_MS = 10_000
@@ -190,11 +191,11 @@ class ReadinessWatch {
       return { ...rest, findings: marked, groupsSyncedAtMs }
     })
     const checks = runCheck.pipe(
-      Effect.andThen(Effect.sleep(INTERVAL_MS)),
+      Effect.andThen(rest(INTERVAL_MS)),
       Effect.forever,
       Effect.delay(FIRST_DELAY_MS)
     )
-    return Effect.suspend(() => Effect.timeoutOption(hasChecked.next, TICK_MS)).pipe(
+    return Effect.suspend(() => Effect.raceFirst(hasChecked.next, rest(TICK_MS))).pipe(
       Effect.andThen(judge),
       Effect.flatMap((verdict) => this.#store(writer, verdict)),
       Effect.forever,
@@ -257,7 +258,7 @@ class ReadinessWatch {
 
   get run(): Effect.Effect<never> {
     const { leadership, publish } = this.#parts
-    return Effect.forever(Effect.andThen(this.#show, Effect.sleep(TICK_MS))).pipe(
+    return Effect.forever(Effect.andThen(this.#show, rest(TICK_MS))).pipe(
       Effect.raceFirst(leadership.whileLeading(Effect.suspend(() => this.#lead))),
       Effect.ensuring(Effect.sync(() => publish(null)))
     )

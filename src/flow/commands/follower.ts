@@ -16,6 +16,7 @@ import { ConfirmationRecord, PendingCommandRecord } from "./controlRecords.ts"
 import type { ControlRecords } from "../control/recordKind.ts"
 import type { Log } from "../../util/log.ts"
 import { type FlowCommands, readCommands, stopsMore } from "./flowCommands.ts"
+import { rest } from "../../util/pace.ts"
 
 const POLL_MS = 2_000
 /** A write to the control topic brings the next poll forward, but not more often than this. */
@@ -168,7 +169,7 @@ export class CommandFollower {
       if (ids.length > 0) yield* this.#changes.withPermits(CHANGE_PERMITS)(Effect.void)
       yield* controlLog.write(ids.map((id) => ConfirmationRecord.make([id, processId], true)))
       if (this.#unconfirmed === ids) this.#unconfirmed = []
-      yield* Effect.timeoutOption(this.#written.next, POLL_MS)
+      yield* Effect.raceFirst(this.#written.next, rest(POLL_MS))
     })
   }
 

@@ -38,6 +38,7 @@ import { leaveGroup } from "../../kafka/wire/messages/leaveGroup.ts"
 import { syncGroup } from "../../kafka/wire/messages/syncGroup.ts"
 import { monotonicMs, nowMs } from "../../kafka/wire/retry.ts"
 import type { Log } from "../../util/log.ts"
+import { CurrentPace } from "../../util/pace.ts"
 
 export interface Leadership {
   /**
@@ -63,6 +64,8 @@ export interface Election extends Leadership {
    * session, so they get a session timeout longer than this process needed.
    */
   readonly othersDueAtMs: () => number
+  /** Whether this process leads, and is the group's only member. */
+  readonly isAlone: () => boolean
   /** Whether this process may join the group, but has no lease now. */
   readonly isOutOfTouch: () => boolean
   /** Starts a rebalance if the exchange's metadata has changed, so that the other members see it. */
@@ -106,6 +109,8 @@ const PROTOCOL = "control"
  * puts the members' heartbeats in step, so the fifth after a member's last one comes just after its session has expired.
  */
 const HEARTBEAT_FRACTION = 0.21
+/** An idle flow's only member still renews its lease in time if a round trip takes a second. */
+const IDLE_HEARTBEAT_FRACTION = 0.45
 const MARGIN_FRACTION = 1 / 6
 const RETRY_MS = 500
 /** The retry interval after a non-retriable error, such as a missing ACL. */
@@ -132,6 +137,8 @@ class Member implements Election {
   #generation = -1
   /** The coordinator has made this member the leader of `#generation`. It leads only while it also has a lease. */
   #isElected = false
+  /** Only the leader learns it. */
+  #memberCount = 0
   #isEligible = true
   #leads = false
   #mustRejoin = false
@@ -159,6 +166,8 @@ class Member implements Election {
   }
 
   readonly leads = (): boolean => this.#leads
+
+  readonly isAlone = (): boolean => this.#leads && !this.#electionFailed && this.#memberCount === 1
 
   readonly wasAbsent = (): boolean => {
     this.#checkLease()
@@ -268,7 +277,8 @@ class Member implements Election {
         if (next === "wait") yield* Effect.sleep(RETRY_MS)
         else if (next === "alone") yield* Effect.sleep(SLOW_RETRY_MS)
         else if (next === "heartbeat" && !this.#mustRejoin) {
-          yield* Effect.timeoutOption(this.#rejoinRequested.next, this.#sessionMs * HEARTBEAT_FRACTION)
+          const fraction = (yield* CurrentPace).isIdle ? IDLE_HEARTBEAT_FRACTION : HEARTBEAT_FRACTION
+          yield* Effect.timeoutOption(this.#rejoinRequested.next, this.#sessionMs * fraction)
         }
         if (this.#mustResign) yield* this.#leaveGroup
         const isJoined: boolean = next === "heartbeat" && !this.#mustRejoin
@@ -327,6 +337,7 @@ class Member implements Election {
       this.#electionFailed = false
       this.#warnings.clear("election")
       this.#isElected = leads
+      this.#memberCount = members.length
       this.#renewLease(sentAt, yield* nowMs)
       // After a failed election this process leads already, and `watch` has yet to learn of the lease.
       this.#changed.notify()

@@ -74,31 +74,35 @@ type TopicCopies = Map<string, TopicCopy>
 
 const copiesByCluster = new WeakMap<Cluster, TopicCopies>()
 
-/** By the role of a client, such as the source of one flow. Each role may have its own principal. */
+/** By `identifyClient`, because each flow may have its own principal. */
 const SharedCopies = Context.Reference<Map<string, TopicCopies> | null>("onceover/SharedControlTopics", {
   defaultValue: () => null
 })
 
-/** Within `work`, a new client continues the reads of the earlier ones in its role. */
+/** Within `work`, clients with the same identity continue each other's reads. So the flows into a centre read each topic once. */
 export const shareControlTopics = <A, E, R>(work: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.suspend(() => Effect.provideService(work, SharedCopies, new Map()))
 
 /** Lets the reads through this client continue each other until the scope closes. Otherwise each starts at the first record. */
-export const keepControlTopics = (cluster: Cluster, role: string): Effect.Effect<void, never, Scope.Scope> =>
+export const keepControlTopics = (cluster: Cluster, identity: string): Effect.Effect<void, never, Scope.Scope> =>
   SharedCopies.use((shared) => {
     if (copiesByCluster.has(cluster)) return Effect.void
-    const copies: TopicCopies = shared?.get(role) ?? new Map()
-    shared?.set(role, copies)
+    const copies: TopicCopies = shared?.get(identity) ?? new Map()
+    shared?.set(identity, copies)
     // A new client may succeed where an earlier one has failed.
     for (const copy of copies.values()) copy.failure = null
     copiesByCluster.set(cluster, copies)
     const dropIdle = Effect.map(nowMs, (now) => {
-      for (const [name, { currentAtMs }] of copies) if (now - currentAtMs >= IDLE_MS) copies.delete(name)
+      // The last client of an identity leaves its copies behind.
+      for (const kept of shared?.values() ?? [copies]) {
+        for (const [name, { currentAtMs }] of kept) if (now - currentAtMs >= IDLE_MS) kept.delete(name)
+      }
     })
-    return Effect.andThen(
+    return Effect.all([
+      dropIdle,
       Effect.addFinalizer(() => Effect.sync(() => copiesByCluster.delete(cluster))),
-      Effect.asVoid(Effect.forkScoped(Effect.forever(Effect.delay(dropIdle, IDLE_MS))))
-    )
+      Effect.forkScoped(Effect.forever(Effect.delay(dropIdle, IDLE_MS)))
+    ], { discard: true })
   })
 
 /** Without a topic id, a recreated topic could pass for the old one. */

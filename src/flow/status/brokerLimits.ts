@@ -7,6 +7,7 @@ import type { Cluster } from "../../kafka/wire/cluster.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
 import type { FlowState } from "./flowState.ts"
 import type { FlowProblem, ProblemOwner } from "./problems.ts"
+import { rest } from "../../util/pace.ts"
 
 const INTERVAL_MS = 1_000
 /** A client that stays just below its quota is throttled only now and then. Throttling has ended after this long without one. */
@@ -111,5 +112,5 @@ export const reportLimits = (
         ])
       })
     // The last update covers a run that ends within the interval.
-    return Effect.ensuring(Effect.forever(Effect.andThen(update(false), Effect.sleep(INTERVAL_MS))), update(true))
+    return Effect.ensuring(Effect.forever(Effect.andThen(update(false), rest(INTERVAL_MS))), update(true))
   })

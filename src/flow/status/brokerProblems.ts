@@ -5,6 +5,7 @@ import type { BrokerProblem, Cluster } from "../../kafka/wire/cluster.ts"
 import { OpenCluster } from "../sharedClusters.ts"
 import type { FlowState } from "./flowState.ts"
 import type { FlowProblem, ProblemOwner } from "./problems.ts"
+import { repeatAfterRest } from "../../util/pace.ts"
 
 const INTERVAL_MS = 1_000
 /** A broker that restarts is unreachable until the metadata drops it, which is not worth a warning. */
@@ -94,6 +95,6 @@ export const reportBrokerProblems = Effect.fnUntraced(function*<A, E, R>(
   })
   const connected = yield* Effect.ensuring(Effect.provideService(connect, OpenCluster, openAndWatch), update)
   isConnected = true
-  yield* Effect.forkScoped(Effect.ensuring(Effect.forever(Effect.delay(update, INTERVAL_MS)), update))
+  yield* Effect.forkScoped(Effect.ensuring(repeatAfterRest(update, INTERVAL_MS), update))
   return connected
 })

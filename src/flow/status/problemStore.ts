@@ -16,6 +16,7 @@ import {
   needsAttention,
   type ProblemOwner
 } from "./problems.ts"
+import { repeatAfterRest } from "../../util/pace.ts"
 
 export interface ProblemOutputs {
   readonly clock: Clock.Clock
@@ -164,7 +165,7 @@ export class ProblemStore {
         for (const entry of this.#entries.values()) if (entry.isDue) this.#publish(entry)
         if (this.#outputs !== null) this.#events.flush(nowMs(), this.#outputs.log)
       })
-    return Effect.ensuring(Effect.forever(Effect.delay(flush(() => this.#monotonicMs), TICK_MS)), flush(() => Infinity))
+    return Effect.ensuring(repeatAfterRest(flush(() => this.#monotonicMs), TICK_MS), flush(() => Infinity))
   }
 
   /** The problems of one owner, or of one of its parts. */

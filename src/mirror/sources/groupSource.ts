@@ -22,6 +22,7 @@ import {
   type OffsetAck,
   type Source
 } from "./delivery.ts"
+import { CurrentPace, rest } from "../../util/pace.ts"
 
 export interface GroupSourceOptions {
   readonly consumer: Omit<GroupConsumerOptions, "onRevoke" | "onLost">
@@ -134,7 +135,7 @@ export class InFlightRanges {
   }
 }
 
-const WATCH_INTERVAL = "1 second"
+const WATCH_INTERVAL_MS = 1_000
 /**
  * A partition that cannot be fetched is reported as stalled after this many consecutive checks, because short waits for
  * a new leader are routine.
@@ -166,7 +167,7 @@ const watchStalls = (
     problem !== null || waiting !== null || stalls.has(key)
   return consumer.partitionsWhere(isStalled).pipe(
     Effect.map((states) => states.forEach(check)),
-    Effect.andThen(Effect.sleep(WATCH_INTERVAL)),
+    Effect.andThen(rest(WATCH_INTERVAL_MS)),
     Effect.forever
   )
 }
@@ -257,7 +258,7 @@ export const makeGroupSource = Effect.fnUntraced(function*(
 
   return {
     mode: "consumer",
-    poll: pollWithin(options.maxWaitMs),
+    poll: CurrentPace.use((pace) => pollWithin(pace.stretch(options.maxWaitMs))),
     pollWithin,
     gather: (waitMs) => Effect.andThen(consumer.nextPollIn(waitMs), Effect.sleep(waitMs)),
     isRevoking: () => waiting > 0,

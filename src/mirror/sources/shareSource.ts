@@ -15,6 +15,7 @@ import { overlaps, size } from "../../util/offsetRanges.ts"
 import { type BatchView, splitBatches } from "../../kafka/wire/batch/recordBatch.ts"
 import { ProtocolError } from "../../kafka/wire/protocol/bytes.ts"
 import { type Delivery, deliveredBatches, type AckSummary, type OffsetAck, type Source } from "./delivery.ts"
+import { CurrentPace } from "../../util/pace.ts"
 
 export interface ShareSourceOptions {
   readonly consumer: ShareConsumerSettings
@@ -146,7 +147,7 @@ export const makeShareSource = Effect.fnUntraced(function*(
   const gather = (waitMs: number) => consumer.gather(chooseLimits(GATHER_TIMEOUT_MS), waitMs)
   return {
     mode: "share",
-    poll: pollWithin(options.maxWaitMs),
+    poll: CurrentPace.use((pace) => pollWithin(pace.stretch(options.maxWaitMs))),
     // In implicit mode, a poll accepts the records of the previous poll.
     ...(implicit ? {} : { pollWithin, gather }),
     acknowledge: (delivery, acks) => {

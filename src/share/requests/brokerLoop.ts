@@ -27,6 +27,7 @@ import type { Hold } from "../acquiredRecords.ts"
 import type { PartitionSubset } from "./partitionRotation.ts"
 import { nextEpoch, partitionKey, type TopicIdPartition } from "../shareSession.ts"
 import { partitionName } from "../../kafka/wire/partitionName.ts"
+import { CurrentPace } from "../../util/pace.ts"
 
 export type SessionStep =
   | { readonly kind: "close" | "end" | "acknowledge" | "reopen" | "closeOrphan" }
@@ -211,6 +212,7 @@ const sendFetch = Effect.fnUntraced(
       portion,
       locked: portion.of === "behind" ? link.acquired.shortOfLocks() : new Set<string>(),
       isPrefetch: core.demand === null,
+      pace: yield* CurrentPace,
       isHolding: !link.acquired.isEmpty || acks.size > 0
     }, requestedAtMs)
     const { maxWaitMs } = paced

@@ -7,6 +7,7 @@ import { FORGET_MS } from "../../kafka/wire/client/throttle.ts"
 import type { FetchSummary } from "./laggingPartitions.ts"
 import { PartitionRotation, type PartitionSubset } from "./partitionRotation.ts"
 import type { TopicIdPartition } from "../shareSession.ts"
+import type { Pace } from "../../util/pace.ts"
 
 // Paces a share session under a broker quota. A broker acquires the records for a ShareFetch before it checks the quota, and
 // sends an empty response if the quota is exceeded. Those records stay locked to a member that never received them, until the
@@ -90,6 +91,7 @@ export interface FetchOccasion {
   readonly locked: ReadonlySet<string>
   /** No poll is waiting. */
   readonly isPrefetch: boolean
+  readonly pace?: Pace
   /** The member has unacknowledged records from this broker. */
   readonly isHolding: boolean
 }
@@ -180,8 +182,10 @@ export class SharePacer {
 
   plan(occasion: FetchOccasion, nowMs: number): PacedFetch {
     const options = this.#options
-    const { demand, isHolding, isPrefetch, portion } = occasion
-    const longest = isHolding ? options.fetchMaxWaitHeldMs : options.fetchMaxWaitMs
+    const { demand, isHolding, isPrefetch, pace, portion } = occasion
+    const longest = isHolding
+      ? options.fetchMaxWaitHeldMs
+      : pace?.stretch(options.fetchMaxWaitMs) ?? options.fetchMaxWaitMs
     // Skip the long poll if it would delay an acknowledgement or another fetch.
     const isBrief = portion.isPartial || isPrefetch || (isHolding && (this.#hasBacklog || this.isAtLockLimit(nowMs)))
     // The protocol takes whole milliseconds.

@@ -35,6 +35,7 @@ import { LEDGER_PARTITION } from "./log.ts"
 import { claimsOf, classifyClaim } from "./rules.ts"
 import type { UndecidedEntry } from "./ledgerState.ts"
 import { openLedger, sharedWhileUsed, type SharedLedger, type SharedLedgerOptions } from "./sharedLedger.ts"
+import { rest } from "../../util/pace.ts"
 
 export interface LedgerOptions
   extends SharedLedgerOptions, Pick<ProducerOptions, "settings" | "onStall" | "onRecover">
@@ -267,7 +268,9 @@ const startBackgroundWork = (
       Effect.forever,
       Effect.forkScoped
     )
-  return Effect.forEach([Effect.delay(bound.checkIdle, IDLE_CHECK_MS), bound.renewAhead], repeat, { discard: true })
+  return Effect.forEach([Effect.andThen(rest(IDLE_CHECK_MS), bound.checkIdle), bound.renewAhead], repeat, {
+    discard: true
+  })
 }
 
 /**

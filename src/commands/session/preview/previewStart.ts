@@ -149,7 +149,11 @@ export const previewStart = Effect.fnUntraced(function*(
     report("topic-left-out", `topic ${topic} is not mirrored: ${reason}`)
   }
   add(binding === null ? [] : yield* findUnorderable({ flow, clusters, binding }, topics))
-  add([...claims.undecided, ...yield* findUndecidedLoops({ clusters, controlLog, flow }, plan)].map(describeUndecided))
+  add(
+    [...claims.undecided, ...yield* findUndecidedLoops({ clusters, config, controlLog, flow }, plan)].map(
+      describeUndecided
+    )
+  )
   const onTarget = yield* findTopics(target, topics.map((t) => t.target))
   add(yield* checkTopics({ flow, clusters, topics, onSource, onTarget }))
   const { findSourceGap, listBlocking } = makeGapPreview(

@@ -29,6 +29,7 @@ import { type RequestedPartition, FetchSession } from "./fetchSession.ts"
 import { enqueue, fail, isCurrent, type GroupConsumerState } from "../consumerState.ts"
 import { nextPartitionFetchBytes } from "./partitionFetchSize.ts"
 import { visibleBatches } from "./readCommitted.ts"
+import { CurrentPace } from "../../../util/pace.ts"
 
 type FetchResponse = ResponseOf<typeof fetch>
 type PartitionResponse = FetchResponse["responses"][number]["partitions"][number]
@@ -231,21 +232,26 @@ const fetchOnce = (
   { requested, lagging }: FetchCandidates,
   maxBytes: number
 ): Effect.Effect<number> =>
-  Effect.suspend(() => {
+  CurrentPace.use((pace) => {
     for (const { state } of requested) state.inFlight = true
     const { purpose, requestTimeoutMs, settings } = shared
     const request = {
-      maxWaitMs: settings.fetchMaxWaitMs,
+      maxWaitMs: pace.stretch(settings.fetchMaxWaitMs),
       minBytes: settings.fetchMinBytes,
       maxBytes,
       isolationLevel: settings.readCommitted ? 1 : 0,
       rackId: settings.rack,
       ...session.request(requested)
     }
-    const options = { purpose, timeoutMs: requestTimeoutMs + settings.fetchMaxWaitMs }
+    const options = { purpose, timeoutMs: requestTimeoutMs + request.maxWaitMs }
     return sendFetch(shared.cluster, { kind: "broker", id: broker }, request, options, session.hasIds).pipe(
       Effect.onError(() => Effect.sync(() => session.failed())),
       Effect.flatMap((response) => applyAll(shared, session, requested, response, maxBytes / Math.max(1, lagging))),
+      Effect.map((bytes) => {
+        // The next fetch leaves out the partitions that have just had records, so it must not be a long one.
+        if (bytes > 0) pace.setIdle(false)
+        return bytes
+      }),
       Effect.catch(Effect.fnUntraced(function*(error) {
         if (isFatal(error)) {
           fail(shared, error)

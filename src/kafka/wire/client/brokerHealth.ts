@@ -58,9 +58,10 @@ const clearProblem = (broker: BrokerState): void => {
 
 const isInUse = ({ connections }: BrokerState): boolean => connections.values().some(({ purpose }) => purpose !== PROBE)
 
-const needsProbe = (broker: BrokerState): boolean => {
+const needsProbe = (broker: BrokerState, isFlowIdle: boolean): boolean => {
   if (broker.checks >= PROBE_AFTER_CHECKS) return true
-  if (!isInUse(broker)) return false
+  // While its broker responds at all, an idle flow leaves a dropped connection to the request's timeout.
+  if (isFlowIdle || !isInUse(broker)) return false
   const connections = [...broker.connections.values()]
   // The probes' connection must be open before a fault, to share the fate of the others.
   if (broker.checksSinceProbe >= KEEP_ALIVE_CHECKS || !connections.some(({ purpose }) => purpose === PROBE)) return true
@@ -177,7 +178,7 @@ export class BrokerHealth {
   }
 
   /** Takes the addresses of the cluster's brokers, and returns those to probe. */
-  check(addresses: ReadonlyArray<string>): ReadonlySet<string> {
+  check(addresses: ReadonlyArray<string>, isFlowIdle = false): ReadonlySet<string> {
     for (const address of this.#brokers.keys()) if (!addresses.includes(address)) this.#brokers.delete(address)
     for (const address of addresses) this.#countCheck(address)
     const hasHealthyBroker = addresses.some((address) => !this.isSuspect(address))
@@ -185,7 +186,7 @@ export class BrokerHealth {
     for (const [address, broker] of this.#brokers) {
       broker.isAvoided = hasHealthyBroker && this.#isOverdue(broker)
       if (broker.isAvoided && isSilent(broker)) this.#closeConnections(broker)
-      if (needsProbe(broker)) due.add(address)
+      if (needsProbe(broker, isFlowIdle)) due.add(address)
       broker.checksSinceProbe = due.has(address) ? 0 : broker.checksSinceProbe + 1
     }
     return due

@@ -10,6 +10,7 @@ import { examineBroker, reachBroker } from "./brokerProbes.ts"
 import { type ClientState, toBrokerAddress } from "./clientState.ts"
 import { fetchBrokersFrom } from "./metadataRequests.ts"
 import { chooseCompared } from "./staleBrokers.ts"
+import { rest } from "../../../util/pace.ts"
 
 const BROKER_LIST_INTERVAL_MS = 5_000
 
@@ -64,13 +65,17 @@ export const monitorBrokers = Effect.fnUntraced(function*(client: ClientState) {
     )
   // Brokers usually share their network path. A transaction would otherwise find their dropped connections one after another.
   const examineAll = Effect.suspend(() => examine((address) => health.isInUse(address)))
+  let isLate = false
   while (true) {
-    yield* Effect.sleep(CHECK_INTERVAL_MS)
+    // An examination that has outlasted a rest is waiting for a broker, whose silence is counted in checks.
+    yield* isLate ? Effect.sleep(CHECK_INTERVAL_MS) : rest(CHECK_INTERVAL_MS)
+    isLate = (yield* FiberMap.size(examinations)) > 0
     const addresses = listBrokerAddresses(client).map(showHostPort)
     for (const [address] of [...examinations]) {
       if (!addresses.includes(address)) yield* FiberMap.remove(examinations, address)
     }
-    const due = health.check(addresses)
+    if (client.pace.isIdle) client.cache.dropUnused()
+    const due = health.check(addresses, client.pace.isIdle)
     if (due.size > 0) yield* examine((address) => due.has(address))
   }
 }, Effect.scoped)
@@ -78,7 +83,7 @@ export const monitorBrokers = Effect.fnUntraced(function*(client: ClientState) {
 /** A stale leader returns no error, only no new records. So the brokers take turns to list the cluster's brokers. */
 export const watchBrokerList = Effect.fnUntraced(function*(client: ClientState): Effect.fn.Return<never> {
   for (let turn = 0;; turn++) {
-    yield* Effect.sleep(BROKER_LIST_INTERVAL_MS)
+    yield* rest(BROKER_LIST_INTERVAL_MS)
     const { cache: { brokers }, health } = client
     const nodes = chooseCompared(client, brokers.values()).filter((node) => !health.isSuspect(showHostPort(node)))
     const node = nodes[turn % nodes.length]

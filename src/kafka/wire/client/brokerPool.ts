@@ -3,7 +3,7 @@
  *
  * - A connection opens at first use. Concurrent callers share the attempt, which continues if one is interrupted.
  * - Reconnects back off from reconnect.backoff.ms to reconnect.backoff.max.ms, with full jitter.
- * - An idle connection closes after connections.max.idle.ms, unless its purpose starts with `KEEP_OPEN_PREFIX`.
+ * - An idle connection closes after connections.max.idle.ms, or sooner in an idle flow, unless its purpose starts with `KEEP_OPEN_PREFIX`.
  * - A connection whose SASL session is expiring is replaced, and closes after its last response.
  * - A new connection reloads the certificates if their files have changed.
  * - After a failed login the secrets are read again. If they have changed, the login is repeated before any caller sees the error.
@@ -17,6 +17,7 @@ import { backoffCeilingMs, backoffMs, nowMs } from "../retry.ts"
 import type { Security } from "../security/security.ts"
 import { type ClientConfig, type HostPort, type SettingsError, showHostPort } from "../settings.ts"
 import { NOT_COORDINATOR, NOT_LEADER_OR_FOLLOWER } from "../protocol/errorCodes.ts"
+import { CurrentPace, repeatAfterRest } from "../../../util/pace.ts"
 
 // Notices a connection that may lead to the wrong broker, as after a stale DNS record or a load balancer's mistake. Such a
 // connection keeps working, and the metadata keeps naming its address, so nothing else would replace it. Pure.
@@ -118,6 +119,9 @@ export interface BrokerPool {
   /** Fails every request to this address, and every caller that waits for a connection to it. */
   readonly abandon: (address: HostPort) => void
 }
+
+/** Longer than the interval of the polls that an idle flow still makes. */
+const IDLE_FLOW_MAX_IDLE_MS = 45_000
 
 const usable = (slot: Slot): boolean => slot.ready === null || (slot.ready.link.isOpen && !slot.ready.link.isExpiring)
 
@@ -279,10 +283,11 @@ export const makeBrokerPool = Effect.fnUntraced(function*(
       retiring.delete(ready)
       yield* close(ready)
     }
+    const maxIdleMs = (yield* CurrentPace).isIdle ? Math.min(config.idleMs, IDLE_FLOW_MAX_IDLE_MS) : config.idleMs
     for (const [key, slot] of [...slots]) {
       const ready = slot.ready
       if (ready === null) continue
-      const idle = ready.link.idleMs >= config.idleMs && !slot.purpose.startsWith(KEEP_OPEN_PREFIX)
+      const idle = ready.link.idleMs >= maxIdleMs && !slot.purpose.startsWith(KEEP_OPEN_PREFIX)
       if (ready.link.isOpen && (ready.link.inflight > 0 || !idle)) continue
       slots.delete(key)
       yield* close(ready)
@@ -290,7 +295,7 @@ export const makeBrokerPool = Effect.fnUntraced(function*(
   })
   const sweepEveryMs = Math.min(5_000, Math.max(50, config.idleMs / 4))
   // The sweep cannot fail, so it need not be joined. It ends with the scope.
-  yield* Effect.forkIn(Effect.forever(Effect.andThen(Effect.sleep(sweepEveryMs), sweep)), poolScope)
+  yield* Effect.forkIn(repeatAfterRest(sweep, sweepEveryMs), poolScope)
 
   return {
     acquire,

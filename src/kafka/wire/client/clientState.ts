@@ -8,6 +8,7 @@ import type { BrokerAddress, BrokerPool } from "./brokerPool.ts"
 import { Interruptions } from "./interruptions.ts"
 import { MetadataCache } from "./metadataCache.ts"
 import { Quotas } from "./throttle.ts"
+import type { Pace } from "../../../util/pace.ts"
 
 export interface ClientState extends Pick<Cluster, "name" | "principal"> {
   readonly config: ClientConfig
@@ -20,6 +21,8 @@ export interface ClientState extends Pick<Cluster, "name" | "principal"> {
   /** By `coordinatorKey`. */
   readonly coordinators: Map<string, BrokerNode>
   readonly quotas: Quotas
+  /** That of the flow that owns the client. */
+  readonly pace: Pace
   /** The APIs whose malformed response has been logged. */
   readonly undecodable: Set<string>
   /** Numbers the probes that get a connection of their own. */
@@ -32,7 +35,7 @@ export interface ClientState extends Pick<Cluster, "name" | "principal"> {
 }
 
 export const makeClientState = (
-  given: Pick<ClientState, "comparesBrokers" | "config" | "health" | "name" | "pool" | "principal" | "request">
+  given: Pick<ClientState, "comparesBrokers" | "config" | "health" | "name" | "pace" | "pool" | "principal" | "request">
 ): ClientState => {
   const cache = new MetadataCache()
   return {

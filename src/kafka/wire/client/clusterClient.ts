@@ -38,6 +38,7 @@ import {
 import { RequestSize } from "./requestSize.ts"
 import { connect, makeRequest } from "./routeRequest.ts"
 import { type ClusterAddress, readClusterAddress } from "../clusterAddress.ts"
+import { CurrentPace, Pace } from "../../../util/pace.ts"
 
 /** Caches the features for as long as metadata. */
 const makeFeatureReader = (client: ClientState): Cluster["features"] => {
@@ -73,7 +74,7 @@ const makeRetrying =
   }
 
 const makeClient = (
-  given: Pick<ClientState, "comparesBrokers" | "config" | "name" | "principal">,
+  given: Pick<ClientState, "comparesBrokers" | "config" | "name" | "pace" | "principal">,
   connections: BrokerPool
 ): ClientState => {
   const health = new BrokerHealth(given.config.requestTimeoutMs)
@@ -108,7 +109,7 @@ const toCluster = (
     retrying: makeRetrying(client),
     negotiate: (to, api, options = {}) =>
       Effect.flatMap(
-        connect(client, to, purposeOf(api, options), options.timeoutMs),
+        connect(client, to, purposeOf(api, options, client.pace), options.timeoutMs),
         ({ link, versions }) => negotiateVersion(link.address, versions, api, options)
       ),
     release: (purpose) => pool.release(purpose),
@@ -134,7 +135,10 @@ const toCluster = (
 
 /** Creates a client on any connection pool, such as the in-memory broker of the tests. It does not probe, avoid or compare brokers. */
 export const clusterOn = (name: string, config: ClientConfig, pool: BrokerPool): Cluster => {
-  const client = makeClient({ name, config, principal: UNNAMED_PRINCIPAL, comparesBrokers: false }, pool)
+  const client = makeClient(
+    { name, config, pace: new Pace(), principal: UNNAMED_PRINCIPAL, comparesBrokers: false },
+    pool
+  )
   const address = { alias: name, bootstrap: config.bootstrap.map(showHostPort).join(), isPlaintext: true }
   return { ...toCluster(client, address), checkBootstrap: Effect.succeed(null), confirmBrokers: Effect.void }
 }
@@ -160,7 +164,8 @@ export const makeCluster = Effect.fnUntraced(function*(
     return hasChanged
   })
   const pool = yield* makeBrokerPool(config, Effect.suspend(() => parseSecurity(current)), refreshSecrets)
-  const client = makeClient({ name, config, principal: describePrincipal(settings), comparesBrokers: true }, pool)
+  const pace = yield* CurrentPace
+  const client = makeClient({ name, config, pace, principal: describePrincipal(settings), comparesBrokers: true }, pool)
   yield* Effect.forkScoped(monitorBrokers(client))
   yield* Effect.forkScoped(watchBrokerList(client))
   return {

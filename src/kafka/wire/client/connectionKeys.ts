@@ -4,6 +4,8 @@ import type { RequestOptions } from "../cluster.ts"
 import { alterShareGroupOffsets } from "../messages/alterShareGroupOffsets.ts"
 import { deleteShareGroupOffsets } from "../messages/deleteShareGroupOffsets.ts"
 import { describeShareGroupOffsets } from "../messages/describeShareGroupOffsets.ts"
+import { listOffsets } from "../messages/listOffsets.ts"
+import type { Pace } from "../../../util/pace.ts"
 
 export const CONTROL = "control"
 const SLOW = "control-slow"
@@ -28,5 +30,8 @@ export const commitPurposeOf = (groupId: string): string => `${COMMIT_PREFIX}${c
 export const isControlPurpose = (purpose: string): boolean =>
   purpose === CONTROL || purpose === SLOW || purpose.startsWith(COMMIT_PREFIX)
 
-export const purposeOf = ({ key }: { readonly key: number }, { purpose }: RequestOptions): string =>
-  purpose ?? (SLOW_KEYS.has(key) ? SLOW : CONTROL)
+export const purposeOf = ({ key }: { readonly key: number }, { purpose }: RequestOptions, pace: Pace): string => {
+  // Nothing delays the polls of an idle flow, so they need no connections of their own.
+  if (pace.isIdle && key === listOffsets.key) return CONTROL
+  return purpose ?? (SLOW_KEYS.has(key) ? SLOW : CONTROL)
+}

@@ -96,6 +96,8 @@ export class MetadataCache {
   controllerId = -1
   readonly #topics = new Map<string, CachedTopic>()
   readonly #names = new Map<string, string>()
+  /** The cached topics that have been looked up. */
+  readonly #used = new Set<string>()
   #era = 0
 
   /** Lets the next response about each topic replace its leaders, whatever their epochs. */
@@ -155,6 +157,7 @@ export class MetadataCache {
 
   topic(name: string, notBeforeMs: number): TopicMetadata | null {
     const cached = this.#topics.get(name)
+    if (cached !== undefined) this.#used.add(name)
     return cached === undefined || cached.atMs < notBeforeMs ? null : cached.topic
   }
 
@@ -177,6 +180,7 @@ export class MetadataCache {
     const id = this.#topics.get(name)?.topic.id
     if (id !== undefined) this.#names.delete(id)
     this.#topics.delete(name)
+    this.#used.delete(name)
   }
 
   /** Forces a refresh at the next lookup. The epochs are kept, so that a stale response is still ignored. */
@@ -185,9 +189,14 @@ export class MetadataCache {
     if (cached !== undefined) this.#topics.set(name, { ...cached, atMs: -Infinity })
   }
 
-  /** Removes all other topics. Call it after a response that lists every topic. */
+  /** Removes all other topics. */
   retain(names: ReadonlySet<string>): void {
     for (const name of [...this.#topics.keys()]) if (!names.has(name)) this.remove(name)
+  }
+
+  /** Frees the topics that have only been listed, such as those of a centre's other sites. */
+  dropUnused(): void {
+    this.retain(this.#used)
   }
 
   addBroker(node: BrokerNode): void {

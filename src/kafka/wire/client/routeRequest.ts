@@ -118,7 +118,7 @@ export const makeRequest = (client: ClientState): Cluster["request"] => (to, api
     }
     const timeoutMs = options.timeoutMs ?? config.requestTimeoutMs
     const startedMs = monotonicMs(clock)
-    const purpose = purposeOf(api, options)
+    const purpose = purposeOf(api, options, client.pace)
     const open = findOpen(client, to, purpose, startedMs)
     if (open !== null && open.throttledUntilMs <= startedMs) return send(open, timeoutMs)
     return Effect.gen(function*() {

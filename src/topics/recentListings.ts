@@ -1,0 +1,43 @@
+/**
+ * Lets the idle flows of a process list a cluster's topics once for all of them. A centre has topics for each of its sites, so a
+ * listing for each flow would cost the square of their number. A digest only tells that something has changed: no decision rests on it.
+ */
+import { Context, Effect } from "effect"
+import { hash } from "node:crypto"
+import type { Cluster } from "../kafka/wire/cluster.ts"
+import type { WireError } from "../kafka/wire/errors.ts"
+import { nowMs } from "../kafka/wire/retry.ts"
+
+const MAX_AGE_MS = 5_000
+
+interface Listing {
+  readonly atMs: number
+  readonly digest: string
+}
+
+/** By `identifyClient`. */
+const RecentListings = Context.Reference<Map<string, Listing> | null>("onceover/RecentListings", {
+  defaultValue: () => null
+})
+
+export const shareListings = <A, E, R>(work: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+  Effect.suspend(() => Effect.provideService(work, RecentListings, new Map()))
+
+/** Changes when a topic is created, deleted, recreated or given more partitions. */
+export const digestTopics = (cluster: Cluster): Effect.Effect<string, WireError> =>
+  Effect.map(
+    cluster.retrying(cluster.allTopics),
+    (topics) =>
+      hash("sha1", topics.map(({ id, name, partitions }) => `${name} ${id} ${partitions.length}`).sort().join())
+  )
+
+/** Like `digestTopics`, but may return what a client with the same `identity` has seen in the last few seconds. */
+export const digestRecentTopics = Effect.fnUntraced(function*(cluster: Cluster, identity: string) {
+  const listings = yield* RecentListings
+  const atMs = yield* nowMs
+  const recent = listings?.get(identity)
+  if (recent !== undefined && atMs - recent.atMs < MAX_AGE_MS) return recent.digest
+  const digest = yield* digestTopics(cluster)
+  listings?.set(identity, { atMs, digest })
+  return digest
+})

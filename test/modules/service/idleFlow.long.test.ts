@@ -1,0 +1,106 @@
+import { assert, describe } from "@effect/vitest"
+import { Effect } from "effect"
+import { setPaused } from "../../../src/commands/operate/pause.ts"
+import type { Passing } from "../../kit/embedded/faults.ts"
+import { itVirtual } from "../../kit/virtualTime.ts"
+import { type FlowWorld, makeFlowWorld } from "./flowWorld.ts"
+
+const COLLECTING = { "failover.enabled": false, "refresh.topics.interval.seconds": 5 }
+const SETTLE = "70 seconds"
+
+/** The requests that both clusters get in a minute. */
+const listRequests = Effect.fnUntraced(function*({ east, west }: FlowWorld) {
+  const seen: Array<Passing> = []
+  for (const cluster of [east, west]) cluster.faults((passing) => (seen.push(passing), null))
+  yield* Effect.sleep("1 minute")
+  for (const cluster of [east, west]) cluster.faults(() => null)
+  return seen
+})
+
+const startIdle = Effect.fnUntraced(function*(flow: Record<string, unknown> = {}) {
+  const world = yield* makeFlowWorld({ ...COLLECTING, ...flow })
+  world.east.createTopic("sales", { partitions: 2 })
+  world.append("sales", 0, "a")
+  yield* world.run
+  yield* world.until("the first copy", () => world.values("east.sales").length === 1)
+  yield* Effect.sleep(SETTLE)
+  return world
+})
+
+describe.each(["share", "consumer"])("an idle flow in %s mode", (mode) => {
+  const flow = { "group.protocol": mode }
+
+  itVirtual("sends a third of a standby's requests, and still mirrors a record at once", () =>
+    Effect.gen(function*() {
+      const syncs = { "sync.group.offsets.enabled": false, "sync.topic.acls.enabled": false }
+      const ofStandby = yield* Effect.scoped(
+        Effect.flatMap(startIdle({ ...flow, ...syncs, "failover.enabled": true }), listRequests)
+      )
+      const world = yield* startIdle(flow)
+      assert.isBelow((yield* listRequests(world)).length, ofStandby.length / 3)
+
+      for (const [n, value] of ["b", "c", "d"].entries()) {
+        world.append("sales", 1, value)
+        yield* Effect.sleep("700 millis")
+        assert.lengthOf(world.values("east.sales"), n + 2)
+      }
+      assert.deepStrictEqual(world.lines.filter((line) => /^(Warn|Error)/.test(line)), [])
+    }))
+
+  itVirtual("finds a new topic, and outlives a silent link", () =>
+    Effect.gen(function*() {
+      const world = yield* startIdle(flow)
+      world.east.createTopic("returns")
+      world.append("returns", 0, "r")
+      yield* world.until("the new topic's copy", () => world.values("east.returns").length === 1)
+      yield* Effect.sleep(SETTLE)
+
+      world.east.faults(() => ({ kind: "loseRequest", then: "silence" }))
+      yield* world.until("a warning", () => world.lines.some((line) => /^Warn .*does not respond/.test(line)))
+      world.append("sales", 1, "b")
+      world.east.faults(() => null)
+      yield* world.until("the copy", () => world.values("east.sales").length >= 2)
+      assert.deepStrictEqual(world.values("east.sales"), ["a", "b"])
+    }))
+})
+
+itVirtual("an idle flow obeys a pause", () =>
+  Effect.gen(function*() {
+    const world = yield* startIdle()
+    yield* setPaused(yield* world.config({}), "pause", { flow: null, topics: null })
+    world.append("sales", 0, "b")
+    yield* Effect.sleep(SETTLE)
+    assert.deepStrictEqual(world.values("east.sales"), ["a"])
+  }))
+
+itVirtual("a flow is not idle while a second process could take over", () =>
+  Effect.gen(function*() {
+    const world = yield* startIdle()
+    const alone = yield* listRequests(world)
+    yield* world.run
+    yield* Effect.sleep(SETTLE)
+    assert.isAbove((yield* listRequests(world)).length, 4 * alone.length)
+  }))
+
+itVirtual("idle flows list a cluster's topics once for all of them", () =>
+  Effect.gen(function*() {
+    const countListings = Effect.fnUntraced(function*(count: number) {
+      const world = yield* makeFlowWorld({ ...COLLECTING, topics: ["shop0"] })
+      const names = Array.from({ length: count }, (_, n) => `shop${n}`)
+      for (const name of names) world.east.createTopic(name)
+      const toFlow = (name: string) => ({
+        ...COLLECTING,
+        name,
+        "group.id": name,
+        source: "east",
+        target: "west",
+        topics: [name]
+      })
+      yield* world.runAs({}, { others: names.slice(1).map(toFlow) })
+      yield* Effect.sleep("2 minutes")
+      const requests = yield* listRequests(world)
+      return requests.filter(({ apiName, request }) => apiName === "Metadata" && request.topics === null).length
+    }, Effect.scoped)
+    // Config sync and other tasks list the topics too, but much less often than a refresh.
+    assert.isBelow(yield* countListings(8), 4 * (yield* countListings(1)))
+  }))
