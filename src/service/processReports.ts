@@ -15,6 +15,7 @@ import type { ControlRecord } from "../flow/control/recordKind.ts"
 import { type FlowPeers, type ProcessAddress, UNKNOWN_PEERS } from "../flow/status/peers.ts"
 import { listGroups } from "../flow/status/statusDocument.ts"
 import { nowMs } from "../kafka/wire/retry.ts"
+import { repeatAfterRest } from "../util/pace.ts"
 import type { FlowHandle } from "./flowHandle.ts"
 import { type ProcessReport, ProcessReportRecord } from "./summary/controlRecords.ts"
 import { isNotable, listReportedProblems, makeReport, NOTABLE_REREADS, outlineReport } from "./summary/processReport.ts"
@@ -25,8 +26,8 @@ const NEWS_CHARACTERS_PER_SECOND = 2_000
 const DETAIL_CHARACTERS_PER_SECOND = 50
 /** A new group is not ready until the next pass of group sync. */
 const PASSING_GROUP_MS = 10_000
-/** If the control topic has not been read for this long, the other processes are unknown. */
-const UNREAD_MS = 10_000
+/** If the control topic has not been read for this long, the other processes are unknown. An idle flow reads it every 12 seconds. */
+const UNREAD_MS = 20_000
 /** The leader lists a new process later than that can write. */
 const DEPARTED_MS = 30_000
 const DELETE_TIMEOUT_MS = 1_000
@@ -135,6 +136,6 @@ export const exchangeReports = Effect.fnUntraced(function*(
   })
   const read = Effect.map(nowMs, (monotonicMs) => void (state.peers = readPeers(parts, monotonicMs)))
   for (const step of [read, new ReportWriter(parts).write]) {
-    yield* Effect.forkScoped(Effect.forever(Effect.delay(step, TICK_MS)))
+    yield* Effect.forkScoped(repeatAfterRest(step, TICK_MS))
   }
 })

@@ -41,6 +41,10 @@ const SIMPLIFIED: Readonly<Record<string, string | null>> = {
   // A history has a month's restarts within minutes, and few transactions between them.
   OnceoverTransactionsAborted: null,
   OnceoverRestarts: null,
+  // These are for flows with failover.enabled: false, and the drill's flow has a standby.
+  OnceoverCentreDown: null,
+  OnceoverSiteOffline: null,
+  OnceoverFinding: null,
   // These are about the operating system and Prometheus.
   OnceoverGone: null,
   OnceoverFlowGone: null,

@@ -39,13 +39,15 @@ it("an aggregation needs one init and one round of grants, and warns of no failo
 
   const service = startCli(["run", file], { timeoutMs: 200_000 })
   onTestFinished(() => service.signal("SIGKILL"))
-  let status = ""
-  await until(async () => (status = (await runCli(["status", file])).out).includes("failover-unplanned"), {
-    what: () => `the first failover check: ${status}`,
+  let flow
+  const readFlow = async () => JSON.parse((await runCli(["status", file, "--json"])).out || "{}").flows?.[0]
+  await until(async () => Boolean((flow = await readFlow())?.failover), {
+    what: () => `the first check of the copies: ${JSON.stringify(flow)}`,
     everyMs: 1_000,
     timeoutMs: 120_000
   })
-  for (const output of [checked, status]) assert.match(output, /failover +not planned$/m, checked + status)
+  assert.deepStrictEqual(flow.summary.causes, [])
+  assert.notMatch(checked + await onceover(0, "status", file), /fail ?over|promote/)
   assert.deepStrictEqual(await consume(west, "admin", "central", "east.orders"), ["first"])
   assert.include(await onceover(0, "plan", file), "[group-hidden]")
 })

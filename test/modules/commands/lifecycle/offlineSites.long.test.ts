@@ -79,7 +79,11 @@ for (
   test(`a merged topic needs no attention, and a site that goes offline is only that (${protocol}, ${fail})`, function*() {
     const { centre, file, north } = yield* makeRetailer(protocol)
     const { metrics, watch } = yield* startProcess(file)
-    assert.deepStrictEqual(listHeadlines(yield* watch(60)), [])
+    yield* watch(20)
+    yield* watch(70, (document) => {
+      assert.deepStrictEqual(listHeadlines(document), [])
+      assert.deepStrictEqual(document.flows.map(({ processes }) => processes?.length), [1, 1, 1, 1])
+    })
     assert.notMatch(yield* metrics, /^onceover_failover_ready/m)
 
     const failedAtMs = yield* Clock.currentTimeMillis
