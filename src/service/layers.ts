@@ -68,6 +68,7 @@ import { hasSelection, listClosedTopics } from "../flow/commands/directions.ts"
 import { blockNewTopics } from "../acls/changeBlocks.ts"
 import { protectNewTopics, protectOwnTopics } from "../acls/protectTopics.ts"
 import { planOnlyCopyRecords } from "../differences/onlyCopies.ts"
+import { findUnreadableSources } from "../topics/unreadableSources.ts"
 import { planSourceChange } from "../topics/sourceCluster.ts"
 import { requireOwnSource } from "./replacedClusters.ts"
 import { planInheritedOffsets } from "../sync/inheritedOffsets.ts"
@@ -277,8 +278,10 @@ const makeGuardedTopics = Effect.gen(function*() {
     state,
     log,
     isLeader: leadership.leads,
-    beforeCreating: (created, routes) =>
-      Effect.andThen(blockNewTopics(connected, created), protectNewTopics(connected, routes)),
+    beforeCreating: Effect.fnUntraced(function*(created, routes) {
+      yield* blockNewTopics(connected, created)
+      return new Map([...yield* protectNewTopics(connected, routes), ...yield* findUnreadableSources(connected, routes)])
+    }),
     planRecords: makeTopicPreparation(connected, candidate.name === "ledger"),
     findUnsafe: (selected) =>
       Effect.map(

@@ -179,6 +179,7 @@ describe("ACLs on topics", () => {
   it("that only control tasks need leave the flow running if they are missing, and each task reports its error", async () => {
     const topic = unique("m")
     await createTopics(kafka, [{ topic }])
+    await allow(kafka, "poor", [["DESCRIBE_CONFIGS", "TOPIC", topic]])
     const flow = { topics: [topic], name: topic, "group.id": topic, "group.protocol": "consumer" }
     const mirror = await startOnceover({ config: config("poor", flow) })
     try {

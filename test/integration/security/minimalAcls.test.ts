@@ -129,7 +129,7 @@ const withAll: Flow = (() => {
       ["READ", "GROUP", queue],
       ...on("heartbeats", "CREATE", "WRITE"),
       ...on("north.checkpoints.internal", "CREATE", "WRITE"),
-      ...on(letters, "CREATE", "WRITE")
+      ...on(letters, "CREATE", "WRITE", "ALTER_CONFIGS")
     ],
     unseen: [
       // READ: who commits an offset must be allowed to read.

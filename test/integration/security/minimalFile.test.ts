@@ -91,6 +91,7 @@ it("a topic that two flows route into keeps records as long as either source doe
   for (const { topic } of topics) await produce(east, "billing", topic, topic)
   const flows = topics.map(({ topic }) => ({
     name: topic,
+    "group.id": `onceover-${topic}`,
     topics: [topic],
     transforms: "route",
     "transforms.route.type": "RegexRouter",

@@ -1,6 +1,9 @@
 /** With default settings, the topics that a flow creates are replicated, and accept what the source has accepted. */
 import { assert, describe } from "@effect/vitest"
 import { Clock, Effect } from "effect"
+import { describeConfigs } from "../../../src/kafka/wire/messages/describeConfigs.ts"
+import { TOPIC_AUTHORIZATION_FAILED } from "../../../src/kafka/wire/protocol/errorCodes.ts"
+import { editResponses } from "../../kit/embedded/intercept.ts"
 import { settingOf, settingsOf } from "../../kit/embedded/model/settings.ts"
 import { itVirtual } from "../../kit/virtualTime.ts"
 import { type FlowWorld, makeFlowWorld } from "../service/flowWorld.ts"
@@ -175,3 +178,25 @@ describe("a record that only the provenance header makes too large", () => {
       assert.strictEqual(limit(), 5_000)
     }))
 })
+
+itVirtual("a copy is not created until the mirror may read its source's configs", () =>
+  Effect.gen(function*() {
+    const world = yield* makeFlowWorld()
+    world.east.createTopic("prices", { settings: { "cleanup.policy": "compact" } })
+    world.east.createTopic("orders")
+    world.append("orders", 0, "a")
+    const denied = new Set(["prices"])
+    editResponses(world.east, describeConfigs, (response) => ({
+      ...response,
+      results: response.results.map((one) =>
+        denied.has(one.resourceName) ? { ...one, errorCode: TOPIC_AUTHORIZATION_FAILED, configs: [] } : one
+      )
+    }))
+    yield* world.run
+    yield* world.until("the other topic", () => world.values("east.orders").length > 0)
+    assert.match(world.lines.join("\n"), /DESCRIBE_CONFIGS on topic prices on "east"/)
+    assert.isFalse(world.west.state.topics.has("east.prices"))
+    denied.clear()
+    yield* world.until("the copy", () => world.west.state.topics.has("east.prices"))
+    assert.strictEqual(settingOf(world.west.state, "topic", "east.prices", "cleanup.policy"), "compact")
+  }))

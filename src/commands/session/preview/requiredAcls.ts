@@ -84,9 +84,10 @@ const requireMirroredTopics = (flow: ResolvedFlow): Requirements => {
   const { control, offsets } = flow
   const unsyncedGroups = "group offsets are not synced (sync.group.offsets.enabled)"
   const unsyncedConfigs = testedIf(control.syncSettings, "topic configs are not synced (sync.topic.configs.enabled)")
+  const unknownConfigs = `new target topics ${control.syncSettings ? "are not created" : "get the target's default configs"}`
   return [
     reader("TOPIC", "source topics", ["READ"], "the topic is not mirrored"),
-    reader("TOPIC", "source topics", ["DESCRIBE_CONFIGS"], "new target topics get the target's default configs"),
+    reader("TOPIC", "source topics", ["DESCRIBE_CONFIGS"], unknownConfigs),
     writer("TOPIC", "target topics", ["WRITE"], "no records are written"),
     writer("TOPIC", "target topics", offsetModeOf(flow).targetOperations, "partitions may be blocked (offsets: equal)"),
     writer("TOPIC", "target topics", ["READ"], testedIf(offsets.map && offsets.syncGroups, unsyncedGroups)),
@@ -184,7 +185,7 @@ const requireOwnResources = (flow: ResolvedFlow, effective: EffectiveGuarantee):
   ]
 }
 
-const requireEmittedTopics = ({ deadLetter, offsets, sourceAlias, targetAlias }: ResolvedFlow): Requirements => {
+const requireEmittedTopics = ({ control, deadLetter, offsets, sourceAlias, targetAlias }: ResolvedFlow): Requirements => {
   const { heartbeats, heartbeatsAt, internalSeparator, map, offsetSyncs, offsetSyncsAt } = offsets
   const onSource = (topic: string, consequence: string | null): Requirements => [
     reader("TOPIC", [toLiteralName(topic)], ["WRITE", "CREATE"], consequence),
@@ -198,6 +199,7 @@ const requireEmittedTopics = ({ deadLetter, offsets, sourceAlias, targetAlias }:
   const noHeartbeats = "the topic is not written (emit.heartbeats.enabled)"
   const noSyncs = testedIf(map, "the topic is not written (emit.offset-syncs.enabled)")
   const noCheckpoints = testedIf(map, "the topic is not written (emit.checkpoints.enabled)")
+  const expiringLetters = "dead-letter records may expire before their source records (sync.topic.configs.enabled)"
   const syncs = offsetSyncsAt === "source"
     ? onSource(offsetSyncsTopic(targetAlias, internalSeparator), noSyncs)
     : onTarget(offsetSyncsTopic(sourceAlias, internalSeparator), noSyncs)
@@ -208,7 +210,8 @@ const requireEmittedTopics = ({ deadLetter, offsets, sourceAlias, targetAlias }:
     ...when(offsets.checkpoints, ...onTarget(checkpointsTopic(sourceAlias, internalSeparator), noCheckpoints)),
     ...deadLetter === null ? [] : [
       ...onTarget(deadLetter.topic, "dead-letter records cannot be written (errors.deadletterqueue.topic.name)"),
-      writer("TOPIC", [toLiteralName(deadLetter.topic)], ["READ"])
+      writer("TOPIC", [toLiteralName(deadLetter.topic)], ["READ"]),
+      ...when(control.syncSettings, admin("TOPIC", [toLiteralName(deadLetter.topic)], ["ALTER_CONFIGS"], expiringLetters))
     ]
   ]
 }
