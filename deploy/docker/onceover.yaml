@@ -9,5 +9,4 @@ flows:
     target: west
     topics: ["demo\\..*"]
     refresh.topics.interval.seconds: 5
-    replication.factor: 1
 http: { listen: "[::]:8080" }

@@ -280,7 +280,10 @@ const makeGuardedTopics = Effect.gen(function*() {
     isLeader: leadership.leads,
     beforeCreating: Effect.fnUntraced(function*(created, routes) {
       yield* blockNewTopics(connected, created)
-      return new Map([...yield* protectNewTopics(connected, routes), ...yield* findUnreadableSources(connected, routes)])
+      return new Map([
+        ...yield* protectNewTopics(connected, routes),
+        ...yield* findUnreadableSources(connected, routes)
+      ])
     }),
     planRecords: makeTopicPreparation(connected, candidate.name === "ledger"),
     findUnsafe: (selected) =>

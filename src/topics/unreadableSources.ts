@@ -19,7 +19,8 @@ export const findUnreadableSources = Effect.fnUntraced(function*(
   return new Map(routes.flatMap(({ source, target }) => {
     const result = described.get(source)
     if (result?.ok !== false || result.isDenied !== true) return []
-    const reason = `the mirror may not read the configs of ${source}, so its copy could delete records that it keeps. ` +
+    const reason =
+      `the mirror may not read the configs of ${source}, so its copy could delete records that it keeps. ` +
       `Allow the mirror's principal DESCRIBE_CONFIGS on topic ${source} on "${flow.source}", or create ${target} yourself`
     return [[target, reason] as const]
   }))

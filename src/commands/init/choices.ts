@@ -1,7 +1,5 @@
 /** The settings of a first file that depend on what the clusters offer. */
 import { Effect } from "effect"
-import { SAFE_REPLICAS } from "../../kafka/admin/createTopics.ts"
-import { describeBrokerConfigs } from "../../kafka/admin/describeConfigs.ts"
 import { oppositeOf, whyIrreversible } from "../../config/reverseFlow.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
 import type { GroupProtocol } from "../../config/flowSettings.ts"
@@ -149,15 +147,6 @@ export const warnOfFallback = (choice: BindingChoice, needsGrants: boolean): Fil
   const reasons = choice.reasons.map(({ binding, reason }) => `${binding}: ${reason}`)
   return { lines: [], warnings: [`the flow would run at-least-once: ${reasons.join("; ")}`] }
 }
-
-/** Empty if the target's default is safe. */
-export const chooseReplicas = Effect.fnUntraced(function*(target: Cluster) {
-  const key = "default.replication.factor"
-  const wanted = Math.min(SAFE_REPLICAS, (yield* target.retrying(target.brokers)).length)
-  const configs = yield* Effect.orElseSucceed(describeBrokerConfigs(target, [key]), () => null)
-  const line: Line = ["replication.factor", wanted, `The target's ${key} is lower, or could not be read.`]
-  return Number(configs?.get(key) ?? 1) < wanted ? { lines: [line], warnings: [] } : NO_PART
-})
 
 const HEADER = "provenance.header.enabled"
 

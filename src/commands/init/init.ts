@@ -15,7 +15,6 @@ import {
   chooseAccess,
   chooseHeader,
   chooseMode,
-  chooseReplicas,
   warnOfClients,
   warnOfFailback,
   warnOfFallback,
@@ -245,8 +244,7 @@ const fitToClusters = Effect.fnUntraced(
       warnOfFallback(yield* readGuarantee(session), needsGrants),
       yield* chooseHeader(clusters, flow, names),
       yield* warnOfFailback(source, flow),
-      yield* chooseAccess(config, flow, clusters),
-      yield* chooseReplicas(target)
+      yield* chooseAccess(config, flow, clusters)
     ]
     return { needsGrants, parts, topics: mirrored }
   },

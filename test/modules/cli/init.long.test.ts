@@ -413,7 +413,7 @@ describe("onceover init", () => {
       assert.deepStrictEqual(listSchemaErrors(readFileSync(out, "utf8")), [])
     }))
 
-  it.live("asks for three replicas on a larger target, and for consumer mode if the source denies group configs", () =>
+  it.live("leaves the replicas to the default, and asks for consumer mode if the source denies group configs", () =>
     Effect.gen(function*() {
       const [world, out] = [yield* makeWorld, newPath()]
       const { bootstrap } = yield* serve(yield* makeEmbedded({ brokers: 4 }))
@@ -437,10 +437,8 @@ describe("onceover init", () => {
         "--out",
         out
       )
-      assert.deepInclude(parse(readFileSync(out, "utf8")).flows[0], {
-        "replication.factor": 3,
-        "group.protocol": "consumer"
-      })
+      const [flow] = parse(readFileSync(out, "utf8")).flows
+      assert.deepStrictEqual([flow["replication.factor"], flow["group.protocol"]], [undefined, "consumer"])
     }))
 
   it.live("overwrites no file, also through a link", () =>

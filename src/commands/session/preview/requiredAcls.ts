@@ -84,7 +84,9 @@ const requireMirroredTopics = (flow: ResolvedFlow): Requirements => {
   const { control, offsets } = flow
   const unsyncedGroups = "group offsets are not synced (sync.group.offsets.enabled)"
   const unsyncedConfigs = testedIf(control.syncSettings, "topic configs are not synced (sync.topic.configs.enabled)")
-  const unknownConfigs = `new target topics ${control.syncSettings ? "are not created" : "get the target's default configs"}`
+  const unknownConfigs = `new target topics ${
+    control.syncSettings ? "are not created" : "get the target's default configs"
+  }`
   return [
     reader("TOPIC", "source topics", ["READ"], "the topic is not mirrored"),
     reader("TOPIC", "source topics", ["DESCRIBE_CONFIGS"], unknownConfigs),
@@ -185,7 +187,9 @@ const requireOwnResources = (flow: ResolvedFlow, effective: EffectiveGuarantee):
   ]
 }
 
-const requireEmittedTopics = ({ control, deadLetter, offsets, sourceAlias, targetAlias }: ResolvedFlow): Requirements => {
+const requireEmittedTopics = (
+  { control, deadLetter, offsets, sourceAlias, targetAlias }: ResolvedFlow
+): Requirements => {
   const { heartbeats, heartbeatsAt, internalSeparator, map, offsetSyncs, offsetSyncsAt } = offsets
   const onSource = (topic: string, consequence: string | null): Requirements => [
     reader("TOPIC", [toLiteralName(topic)], ["WRITE", "CREATE"], consequence),
@@ -211,7 +215,10 @@ const requireEmittedTopics = ({ control, deadLetter, offsets, sourceAlias, targe
     ...deadLetter === null ? [] : [
       ...onTarget(deadLetter.topic, "dead-letter records cannot be written (errors.deadletterqueue.topic.name)"),
       writer("TOPIC", [toLiteralName(deadLetter.topic)], ["READ"]),
-      ...when(control.syncSettings, admin("TOPIC", [toLiteralName(deadLetter.topic)], ["ALTER_CONFIGS"], expiringLetters))
+      ...when(
+        control.syncSettings,
+        admin("TOPIC", [toLiteralName(deadLetter.topic)], ["ALTER_CONFIGS"], expiringLetters)
+      )
     ]
   ]
 }
