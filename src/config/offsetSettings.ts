@@ -29,7 +29,7 @@ export const offsetSettings = {
   "refresh.groups.interval.seconds": seconds.default(5).about("How often the flow checks the source for new groups.")
     .field("refreshGroupsIntervalMs", { convert: toMillis, processes: "may-differ", reverse: "same" }),
   "sync.group.offsets.enabled": flag.default(true).about(
-    "Whether to commit translated offsets on the target for the source's consumer groups and share groups. A translated offset points to the copy of the record that the group would read next. The sync does not change a group that has members on the target, and never moves an offset backward."
+    "Whether to commit translated offsets on the target for the source's consumer groups and share groups. A translated offset points to the copy of the record that the group would read next. The sync does not change a group that has members on the target or offsets of its own there. It moves an offset backward only after a reset on the source."
   ).field("syncGroups", { processes: "agree", reverse: "same" }),
   "sync.group.offsets.interval.seconds": seconds.default(5).about(
     "How often the flow compares each group's translated offsets with the group's offsets on the target. It commits only the offsets that differ."

@@ -61,6 +61,9 @@ const listLostLogs = ({ map, records }: TranslationSnapshot, request: ResumeRequ
   })
 }
 
+export const hasLostCopies = (snapshot: TranslationSnapshot, request: ResumeRequest): boolean =>
+  listLostLogs(snapshot, request).length > 0
+
 /** What shows how far a group has got in a log that the source has lost. */
 export interface ReadEvidence {
   /** The group's offset on the target. */

@@ -25,6 +25,7 @@ import { makeFirstAnnouncement, StepAside } from "./stepAside.ts"
 import { TakeOvers } from "./takeOver.ts"
 import { assertInternalTopics, correctInternalTopics } from "../guards/internalTopics.ts"
 import { describeFinding } from "../flow/findings/finding.ts"
+import { findSecondRoutes } from "../guards/duplicateRoutes.ts"
 import { findUnorderable } from "../guards/partitionOrder.ts"
 import { FlowGuards } from "../guards/runner.ts"
 import { watchSourceGaps } from "../guards/sourceGap.ts"
@@ -289,7 +290,7 @@ const makeGuardedTopics = Effect.gen(function*() {
     findUnsafe: (selected) =>
       Effect.map(
         findUnorderable({ flow, clusters, binding: candidate.name }, selected),
-        (findings) => findings.map((finding) => ({ topic: finding.subject.name, reason: describeFinding(finding) }))
+        (findings) => [...findings, ...findSecondRoutes(connected, selected)].map((finding) => ({ topic: finding.subject.name, reason: describeFinding(finding) }))
       ),
     onSelected: (selection) => guards.refresh(selection),
     onForget: (topic) => forgetTopic(run, monitor, topic)

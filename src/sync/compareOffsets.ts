@@ -17,7 +17,7 @@ import { pluralize } from "../util/plural.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { partitionNameOf } from "../kafka/wire/partitionName.ts"
 import type { ResumeRequest } from "../offsets/bounds.ts"
-import { findNextLostCopy, type ReadEvidence } from "../offsets/lostCopies.ts"
+import { findNextLostCopy, hasLostCopies, type ReadEvidence } from "../offsets/lostCopies.ts"
 import { countOffsetsBeforeUnread } from "../offsets/unreadRecords.ts"
 import { planCommit } from "./groupCommit.ts"
 import type { GroupAhead, GroupOffset } from "./groupOffset.ts"
@@ -194,5 +194,10 @@ export const compareOffset = Effect.fnUntraced(function*(
   const planned = amend(offset, { ...point, ...unchanged, ...comparison }, commit)
   // The group's clients start after a command, so that must not even confirm an offset in an unchecked log.
   if (policy !== "background" && context.uncheckedLogs.has(partitionNameOf(row))) return amend(planned, UNCHECKED_LOG)
+  // A restore takes a group back too. Its offset on the target is then the only evidence of the lost records that it has read.
+  if (policy === "background" && state === "ahead") {
+    const mayBeRestored = context.uncheckedLogs.has(partitionNameOf(row)) || hasLostCopies(context.snapshot, request)
+    if (mayBeRestored) return amend(planned, {})
+  }
   return state === "behind" ? yield* checkAdvance(context, planned, targetGroup, unchanged.targetCurrent) : planned
 })

@@ -13,11 +13,11 @@ import { batchCalls } from "../util/batchCalls.ts"
 import type { CommitObstacle, GroupAhead, SyncState } from "./groupOffset.ts"
 
 export type CommitPolicy =
-  /** Group sync in the service, which only moves groups forward. */
+  /** Group sync in the service. It rewinds only an offset that onceover has synced, after a reset on the source. */
   | "background"
-  /** The same at an operator's request, whatever the topic's state. */
+  /** Only moves groups forward, at an operator's request, whatever the topic's state. */
   | "forward"
-  /** A planned failover. It also rewinds the offsets that onceover has synced, and renews the others. */
+  /** A planned failover. It rewinds like group sync, and renews the other offsets. */
   | "hand-over"
   /** Rewinds any offset that would skip records. */
   | "rewind"
@@ -52,7 +52,7 @@ export const planCommit = (
   // A moved group gets a full retention period (offsetRenewal.ts).
   const renewal = policy === "hand-over" && kind === "consumer" ? current : null
   if (ahead !== null) {
-    const rewinds = policy === "rewind" || (policy === "hand-over" && ahead.writer === "onceover")
+    const rewinds = policy === "rewind" || (policy !== "forward" && ahead.writer === "onceover")
     return { state: "ahead", commit: rewinds ? translated : renewal }
   }
   const hasNewMetadata = current.offset === translated.offset && current.metadata !== translated.metadata

@@ -7,7 +7,7 @@
  *    That includes the records of the target's own producers after a cut (offsets/searches.ts), and those that the source
  *    has lost (offsets/lostCopies.ts).
  * 2. A group that has members on the target is never changed: the coordinator rejects the request (admin/groups.ts).
- * 3. Only a command rewinds a group (groupCommit.ts). Until then, a group that would skip records is "ahead", not "synced".
+ * 3. A reset on the source is synced. Only a command rewinds any other offset that would skip records, which is "ahead" until then.
  * 4. An offset that cannot be committed is reported per partition, with the reason.
  * 5. A group that has a life of its own on the target is moved only if an operator names it (localGroups.ts).
  *

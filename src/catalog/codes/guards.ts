@@ -72,6 +72,12 @@ export const GUARD_FINDINGS = {
     about:
       "Records reach a target topic through more than one cluster, and each route adds a copy. Remove a flow, or filter by the provenance header."
   },
+  "second-route": {
+    ...RUN,
+    severity: "problem",
+    about:
+      "The flow leaves out a new topic, because its records would reach the copy through more than one cluster. Remove a flow, or [filter by the provenance header](loops.md#three-or-more-clusters)."
+  },
   "target-empty": {
     ...RUN,
     severity: "problem",

@@ -205,7 +205,7 @@ const reportUnreadyGroup = (view: ServiceView, { group, localKind, partitions }:
   return report("ahead", what, [rewind, recordMove])
 }
 
-/** A forced failover leaves a group's offsets as they are, and the sync neither rewinds a group nor moves one that is in use. */
+/** A forced failover leaves a group's offsets as they are, and the sync cannot correct those of these groups. */
 const findUnreadyGroups = (view: ServiceView): ReadonlyArray<Finding> =>
   view.groups().filter(({ partitions }) => partitions.has("ahead") || partitions.has("active"))
     .map((group) => reportUnreadyGroup(view, group))

@@ -21,11 +21,11 @@ const isOperatorCommitting = ({ commands, statesBefore, strandedChoices }: Oracl
 const isRewindRequested = ({ commands }: Oracle, group: string): boolean =>
   commands.keys().some((command) => command.has("--rewind") && command.has(group))
 
-/** A command may carry a reset over to the target. Background sync never moves a group backward. */
+/** Group sync or a command may carry a reset over to the target. */
 const mayRewind = (oracle: Oracle, { group, log }: Move): boolean => {
   if (isRewindRequested(oracle, group)) return true
   const source = oracle.sources[log.partition]
-  return source !== undefined && oracle.readers.get(group)!.resetIn.has(source) && isOperatorCommitting(oracle)
+  return source !== undefined && oracle.readers.get(group)!.resetIn.has(source)
 }
 
 /** Only a command, which names them, moves a group past the records that a restore has lost. */

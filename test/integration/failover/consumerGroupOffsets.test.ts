@@ -167,7 +167,7 @@ describe("the offsets of groups on the target", () => {
     await until(async () => (await offsetOf(active)) === 70, { what: "the group to be synced" })
   })
 
-  it("are never rewound", async () => {
+  it("are not rewound if something else has committed them", async () => {
     // A group that was committed later is on the target: so passes were made over all of them.
     await commitOffsets(source, idOf(first, "later"), [{ topic: first.topic, partition: 1, offset: 33 }])
     await until(async () => (await offsetOf(idOf(first, "later"))) === 33, { what: "a new group to be found" })

@@ -15,7 +15,7 @@ describe("the commit of the translated offset 20, by policy", () => {
       [10, null, [20, 20, 20, 20]],
       [20, null, [null, null, 20, null]],
       [21, null, [null, null, 21, null]],
-      [99, "onceover", [null, null, 20, 20]],
+      [99, "onceover", [20, null, 20, 20]],
       [99, "unknown", [null, null, 99, 20]]
     ] as const
   )("for a group at %i, ahead by the commit of %s", (offset, writer, expected) => {

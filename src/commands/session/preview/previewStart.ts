@@ -27,6 +27,7 @@ import { readTopicMapping } from "../../../topics/readMapping.ts"
 import { reportGaps } from "../../../failover/gapFindings.ts"
 import type { FlowReader } from "../../../failover/reader.ts"
 import { previewInternalTopics } from "../../../guards/internalTopics.ts"
+import { findSecondRoutes } from "../../../guards/duplicateRoutes.ts"
 import { findUnorderable } from "../../../guards/partitionOrder.ts"
 import { checkGuards } from "../../../guards/runner.ts"
 import { planImport } from "../../../mirrormaker/importOffsets.ts"
@@ -149,6 +150,7 @@ export const previewStart = Effect.fnUntraced(function*(
     report("topic-left-out", `topic ${topic} is not mirrored: ${reason}`)
   }
   add(binding === null ? [] : yield* findUnorderable({ flow, clusters, binding }, topics))
+  add(findSecondRoutes({ config, controlLog, flow }, topics))
   add(
     [...claims.undecided, ...yield* findUndecidedLoops({ clusters, config, controlLog, flow }, plan)].map(
       describeUndecided

@@ -23,9 +23,9 @@ const reverse = (config: ResolvedConfig) =>
   Effect.provide(reverseService(config, { flow: null, topics: null, stranded: null, dryRun: false }), Logger.layer([]))
 
 describe("a group at a failover", () => {
-  itVirtual(
-    "is rewound by promote, and not by group sync, if it was reset on the source",
-    () =>
+  itVirtual.each(["group sync", "promote"])(
+    "is rewound by %s if it was reset on the source",
+    (actor) =>
       Effect.gen(function*() {
         const world = yield* makeLifecycleWorld(STRICT)
         const [east, west] = [yield* world.east.cluster("app"), yield* world.west.cluster("app")]
@@ -35,11 +35,9 @@ describe("a group at a failover", () => {
         yield* world.catchUp
         yield* hasRead(world, "app", "orders", 1)
         yield* setShareGroup(1)
-        yield* world.catchUp
-        assert.deepStrictEqual(world.unread("app"), [])
         assert.strictEqual((yield* world.translate("app"))[0]!.state, "ahead")
-        const { ok, text } = yield* world.promote()
-        assert.isTrue(ok, text)
+        if (actor === "promote") assert.isTrue((yield* world.promote()).ok)
+        else yield* world.catchUp
         assert.deepStrictEqual(world.unread("app"), ["b", "c"])
         assert.strictEqual((yield* readGroupOffsets(west, "queue", "share")).get("orders-0")?.offset, 1)
       })

@@ -212,16 +212,15 @@ describe("records that wait", () => {
     })))
 })
 
-it("a group that was reset on the source keeps the flow from being ready, until it is rewound", () =>
+it("a group that was reset on the source skips nothing after a forced failover, without an operator", () =>
   inVirtualTime(Effect.gen(function*() {
     const world = yield* makeRecoveryWorld()
     const awaitVerdict = yield* watchVerdict(world)
     yield* awaitVerdict(true)
     yield* world.east.consumeThrough("app", "orders", "a")
-    const { findings: [finding] } = yield* awaitVerdict(false)
-    assert.deepInclude(finding, { code: "group-not-ready", subject: { kind: "group", name: "app" } })
-    yield* world.follow(finding!)
+    yield* world.until(() => world.west.unread("app", "orders") === "bc")
     assert.isTrue((yield* awaitVerdict(true)).groups![0]!.ready)
+    assert.notInclude(listCodes(yield* world.run("promote --force")), "group-ahead")
     assert.strictEqual(world.west.unread("app", "orders"), "bc")
   })))
 
