@@ -290,7 +290,11 @@ const makeGuardedTopics = Effect.gen(function*() {
     findUnsafe: (selected) =>
       Effect.map(
         findUnorderable({ flow, clusters, binding: candidate.name }, selected),
-        (findings) => [...findings, ...findSecondRoutes(connected, selected)].map((finding) => ({ topic: finding.subject.name, reason: describeFinding(finding) }))
+        (findings) =>
+          [...findings, ...findSecondRoutes(connected, selected)].map((finding) => ({
+            topic: finding.subject.name,
+            reason: describeFinding(finding)
+          }))
       ),
     onSelected: (selection) => guards.refresh(selection),
     onForget: (topic) => forgetTopic(run, monitor, topic)

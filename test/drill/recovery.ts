@@ -119,7 +119,7 @@ const startOver = Effect.fnUntraced(function*(world: World, message: string, top
 
 /** Returns false if the message has no advice that applies. */
 const follow = Effect.fnUntraced(function*(world: World, message: string) {
-  const [, blocked] = /To start over with what (\S+) has now/.exec(message) ?? []
+  const [, blocked] = /To start over with what (\S+) has on the source/.exec(message) ?? []
   if (blocked !== undefined) return yield* startOver(world, message, blocked)
   const args = parseCommand(message)
   if (args !== null) return yield* followCommand(world, message, args)
