@@ -25,6 +25,7 @@ import { makeFirstAnnouncement, StepAside } from "./stepAside.ts"
 import { TakeOvers } from "./takeOver.ts"
 import { assertInternalTopics, correctInternalTopics } from "../guards/internalTopics.ts"
 import { describeFinding } from "../flow/findings/finding.ts"
+import { findSecondRoutes } from "../guards/duplicateRoutes.ts"
 import { findUnorderable } from "../guards/partitionOrder.ts"
 import { FlowGuards } from "../guards/runner.ts"
 import { watchSourceGaps } from "../guards/sourceGap.ts"
@@ -68,6 +69,7 @@ import { hasSelection, listClosedTopics } from "../flow/state/directions.ts"
 import { blockNewTopics } from "../acls/changeBlocks.ts"
 import { protectNewTopics, protectOwnTopics } from "../acls/protectTopics.ts"
 import { planOnlyCopyRecords } from "../differences/onlyCopies.ts"
+import { findUnreadableSources } from "../topics/unreadableSources.ts"
 import { planSourceChange } from "../topics/sourceCluster.ts"
 import { requireOwnSource } from "./replacedClusters.ts"
 import { planInheritedOffsets } from "../sync/inheritedOffsets.ts"
@@ -277,13 +279,22 @@ const makeGuardedTopics = Effect.gen(function*() {
     state,
     log,
     isLeader: leadership.leads,
-    beforeCreating: (created, routes) =>
-      Effect.andThen(blockNewTopics(connected, created), protectNewTopics(connected, routes)),
+    beforeCreating: Effect.fnUntraced(function*(created, routes) {
+      yield* blockNewTopics(connected, created)
+      return new Map([
+        ...yield* protectNewTopics(connected, routes),
+        ...yield* findUnreadableSources(connected, routes)
+      ])
+    }),
     planRecords: makeTopicPreparation(connected, candidate.name === "ledger"),
     findUnsafe: (selected) =>
       Effect.map(
         findUnorderable({ flow, clusters, binding: candidate.name }, selected),
-        (findings) => findings.map((finding) => ({ topic: finding.subject.name, reason: describeFinding(finding) }))
+        (findings) =>
+          [...findings, ...findSecondRoutes(connected, selected)].map((finding) => ({
+            topic: finding.subject.name,
+            reason: describeFinding(finding)
+          }))
       ),
     onSelected: (selection) => guards.refresh(selection),
     onForget: (topic) => forgetTopic(run, monitor, topic)
