@@ -1,8 +1,6 @@
 /** Plans every change to the target's ACLs: the copies and the write blocks. Pure. */
 import { type FlowCommands, readCommands } from "../flow/state/flowCommands.ts"
 import type { ControlRecord, ControlRecords } from "../flow/control/recordKind.ts"
-import { TargetNamesRecord } from "../flow/state/topicRecords.ts"
-import { listEverStoredTopics } from "../topics/storedTopics.ts"
 import { type Acl, aclKey, aclOfKey, isAllow, isDeny, isOnTopics, omitAcls, toLiteral, TOPIC_RESOURCE } from "./acl.ts"
 import { type AclContext, copiesAll, listCopiedAcls, type SourceAcls, type TargetAcls } from "./aclState.ts"
 import type { CopyInputs } from "./copyInputs.ts"
@@ -15,9 +13,11 @@ import type { AclRoute } from "./topicCopies.ts"
 import { forgetBlock, listBlocks, planBlocks, type UnblockableTopic } from "./writeBlocks.ts"
 import { AclIndex } from "./authorizer.ts"
 import { findOriginals } from "./revokedCopies.ts"
-import { indexOwnership } from "../topics/ownership.ts"
+import { indexOwnership } from "../flow/state/ownership.ts"
 import { makePermission } from "../topics/permission.ts"
 import { planAclCopy, planRevocation, readStoredAcls } from "../flow/state/acls.ts"
+import { listEverStoredTopics } from "../flow/state/identities.ts"
+import { listTargetPeriods } from "../flow/state/routes.ts"
 
 export interface AclFacts extends Pick<AclContext, "config" | "flow" | "naming" | "topics"> {
   readonly records: ControlRecords
@@ -58,7 +58,7 @@ export const makeStandbyFilter = ({ defaultState, may, namedTopics }: FlowComman
 
 /** The routes that the control topic knows. Unlike the flow's list of topics, they outlast their source topics. */
 const listEarlierRoutes = (records: ControlRecords): ReadonlyArray<AclRoute> => [
-  ...TargetNamesRecord.list(records).flatMap(([[source], names]) => names.map(({ target }) => ({ source, target }))),
+  ...listTargetPeriods(records).flatMap(({ periods, source }) => periods.map(({ target }) => ({ source, target }))),
   ...listEverStoredTopics(records).flatMap(({ source, target }) => target === null ? [] : [{ source, target }])
 ]
 

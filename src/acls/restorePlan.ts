@@ -8,8 +8,8 @@ import { isLimitedBy } from "./denies.ts"
 import { type ClusterAccess, makeMirrorAcls, makeOpenFilter, toTargetPattern } from "./openTarget.ts"
 import type { AclRoute } from "./topicCopies.ts"
 import { LAST_REFRESH, makePermission } from "../topics/permission.ts"
-import { OwnershipRecord } from "../flow/state/topicRecords.ts"
 import { readStoredAcls } from "../flow/state/acls.ts"
+import { listExamined } from "../flow/state/ownership.ts"
 
 const selectOnTopics = (
   acls: ReadonlyArray<Acl>,
@@ -44,7 +44,7 @@ export interface RestoreInputs {
 export const planRestore = ({ deleted, mirror, promoted, records, target }: RestoreInputs): ReadonlyArray<AclStep> => {
   const copied = listCopiedAcls(records)
   const may = makePermission(records)
-  const foreign = OwnershipRecord.list(records).map(([[name]]) => ({ source: name, target: name }))
+  const foreign = listExamined(records).map(({ name }) => ({ source: name, target: name }))
     .filter((route) => !may("management", route, LAST_REFRESH))
   const onLiveTopics = [...selectOnTopics([...copied, ...target.acls], [...promoted, ...foreign])]
   const moved = new Set(onLiveTopics.filter(isAllow).map(({ principal }) => principal))

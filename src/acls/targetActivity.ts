@@ -6,7 +6,6 @@ import { Effect } from "effect"
 import { fetchOffsetsOfGroups } from "../kafka/admin/groupOffsets.ts"
 import { listAllGroups } from "../kafka/admin/groups.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
-import { listEverStoredTopics } from "../topics/storedTopics.ts"
 import {
   type Acl,
   aclKey,
@@ -27,6 +26,7 @@ import { getPrincipalMapping, listMirrorPrincipals, mapPrincipals } from "./prin
 import { listTransactionalIds } from "./resources.ts"
 import { failIfUnavailable, readOtherFlows } from "../topics/otherFlows.ts"
 import { LAST_REFRESH, makePermission } from "../topics/permission.ts"
+import { listEverStoredTopics } from "../flow/state/identities.ts"
 
 /** A group or transactional id of the target. */
 export interface TargetClient {

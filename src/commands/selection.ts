@@ -6,7 +6,6 @@ import { isCertainlySameCluster } from "../config/sameCluster.ts"
 import { findFlow, listDirections } from "../config/reverseFlow.ts"
 import { hasSelection, listClosedTopics, makeDirectionFilter } from "../flow/state/directions.ts"
 import type { FlowClusters } from "../flow/connect.ts"
-import { SourceTopicRecord } from "../flow/control/controlRecords.ts"
 import { isHeartbeatTopic, makeFileFilter, recallApplicationTopics } from "../topics/naming.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { pluralize } from "../util/plural.ts"
@@ -23,6 +22,7 @@ import { makeAdvisedError, toAdvice } from "../flow/findings/remedy.ts"
 import { describeUndecided } from "../topics/foreignTopics.ts"
 import { readMapping } from "./session/read/flowParts.ts"
 import { adviseOnTopicOption } from "./topicOption.ts"
+import { readIdentities } from "../flow/state/identities.ts"
 
 export interface Selection {
   /** Null: every enabled flow, or every flow if none is enabled. */
@@ -59,9 +59,7 @@ export const findDirections = (
     const isReversed = (topic: string) => hasSelection(flow, records) ? closed.includes(topic) : !isForward(topic)
     recallApplicationTopics(flow, records)
     // Heartbeat topics are never reversed.
-    const stored = SourceTopicRecord.list(records).map(([[name]]) => name).filter((name) =>
-      !isHeartbeatTopic(flow, name)
-    )
+    const stored = [...readIdentities(records).keys()].filter((name) => !isHeartbeatTopic(flow, name))
     const names = topics ?? [...closed, ...stored]
     if (!names.some(isReversed)) return [flow]
     return names.every(isReversed) ? [reverse] : [flow, reverse]

@@ -6,13 +6,12 @@
  * both log start offsets from the history topic.
  */
 import { findPassedOver } from "../flow/state/cuts.ts"
-import { findOpenings, type Opening } from "../flow/state/directions.ts"
+import { findOpenings } from "../flow/state/directions.ts"
 import { findReplay } from "../flow/state/replays.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import type { IdentifiedPartition } from "../kafka/group/fetch/fetchPartition.ts"
 import { partitionNameOf, type TopicPartition } from "../kafka/wire/partitionName.ts"
-import { StartPositionRecord } from "../flow/state/topicRecords.ts"
-import { replacedBelow } from "../topics/targetIds.ts"
+import { replacedBelow } from "../flow/state/routes.ts"
 import { between, EMPTY, endOf, intersect, type RangeSet, rangeSet, union } from "../util/offsetRanges.ts"
 import { findRuns } from "../offsets/bounds.ts"
 import { toTargetRanges } from "../offsets/run.ts"
@@ -25,6 +24,8 @@ import {
   type TranslationSnapshot
 } from "../offsets/snapshot.ts"
 import type { StartDifference } from "./judge.ts"
+import type { Opening } from "../flow/state/commandRecords.ts"
+import { findStartOffsets } from "../flow/state/starts.ts"
 
 /** A source partition and one of its target partitions. */
 export interface LogPair {
@@ -76,9 +77,8 @@ const listDeletedOnNear = (runs: Runs, nearStart: number, farStart: number, from
 const findFlowStart = (records: ControlRecords, { copy, source }: LogPair): number => {
   // A topic that the flow has taken over has its predecessor's copies.
   if (findPassedOver(records, { name: copy.topic, id: copy.topicId }).length > 0) return 0
-  const starts = StartPositionRecord.get(records, [source.topicId])
   const first = Math.max(
-    typeof starts === "object" ? starts[source.partition] ?? 0 : 0,
+    findStartOffsets(records, source.topicId)[source.partition] ?? 0,
     replacedBelow(records, { target: copy.topic, sourceId: source.topicId }, source.partition)
   )
   return Math.min(first, findReplay(records, source)?.from ?? first)

@@ -12,7 +12,6 @@
  * - An earlier flow has found one of these, and this flow has inherited the topic.
  */
 import { Effect } from "effect"
-import { DirectionRecord, PassedOverRecord } from "../flow/state/commandRecords.ts"
 import { listCutsWithRecords } from "../flow/state/cuts.ts"
 import { readCommands } from "../flow/state/flowCommands.ts"
 import { toTopicState } from "../flow/state/topicStates.ts"
@@ -23,12 +22,13 @@ import type { Cluster, TopicMetadata } from "../kafka/wire/cluster.ts"
 import { partitionNames } from "../kafka/wire/partitionName.ts"
 import { isTopicId, wasRecreated } from "../kafka/wire/topicId.ts"
 import { listOtherRoutes } from "../mirror/transforms/routed.ts"
-import { CreatedTopicRecord, OnlyCopyRecord, OwnershipRecord } from "../flow/state/topicRecords.ts"
-import { INHERITED_CAUSE, type TargetRef } from "../topics/ownership.ts"
+import { INHERITED_CAUSE, listGivenTargets, planOnlyCopy } from "../flow/state/ownership.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
-import { listStoredRoutes } from "../topics/targetIds.ts"
+import { listStoredRoutes } from "../flow/state/routes.ts"
 import { listStoredGaps, type StoredGap } from "../flow/state/storedGaps.ts"
 import { readEqualLogs } from "../flow/state/equalLogs.ts"
+import type { TargetRef } from "../flow/state/topicRecords.ts"
+import { readHistory } from "../flow/state/topicHistory.ts"
 
 /** "lost": the source had the records. "written": clients have written them on the target. */
 export type OnlyCopyKind = "lost" | "written"
@@ -62,11 +62,12 @@ const listCauses = (records: ControlRecords, topics: ReadonlyArray<MirroredTopic
   const truncations = Map.groupBy(listTruncations(records), ({ topic }) => topic)
   const diverged = Map.groupBy(readEqualLogs(records).listDiverged(), ({ target }) => target)
   const cuts = Map.groupBy(listCutsWithRecords(records), ({ target }) => target)
-  const passedOver = Map.groupBy(PassedOverRecord.list(records), ([[name]]) => name)
+  const given = Map.groupBy(listGivenTargets(records), ({ name }) => name)
+  const history = readHistory(records)
   const listOfTarget = (name: string, routes: ReadonlyArray<MirroredTopic>): ReadonlyArray<OnlyCopyCause> => {
     // `reverse` has paired the topics before the direction stores a route.
-    const opened = routes.flatMap(({ source }) => DirectionRecord.get(records, [source]) ?? [])
-      .flatMap(({ isOpen, targetId, topicId }) => isOpen ? [{ sourceId: topicId, targetId }] : [])
+    const opened = routes.flatMap(({ source }) => history.topic(source).opened ?? [])
+      .map(({ targetId, topicId }) => ({ sourceId: topicId, targetId }))
     const stored = [...written.get(name) ?? [], ...opened]
     const former = stored.filter(({ sourceId }) =>
       isTopicId(sourceId) && routes.every((one) => one.sourceId !== sourceId)
@@ -74,12 +75,7 @@ const listCauses = (records: ControlRecords, topics: ReadonlyArray<MirroredTopic
     const truncated = routes.flatMap(({ source, sourceId }) =>
       truncations.get(source)?.filter(({ topicId }) => topicId === sourceId) ?? []
     )
-    // The operator has given the flow a topic that had records.
-    const given = (passedOver.get(name) ?? []).map(([[, id]]) => id).filter((id) => {
-      const examined = OwnershipRecord.get(records, [name])
-      return examined?.id === id ? examined.use !== "owned" : CreatedTopicRecord.get(records, [name]) !== id
-    })
-    const known = OnlyCopyRecord.get(records, [name])
+    const known = history.targetName(name).onlyCopy
     // The deleted topic's route is missing if the control topic was emptied while a process still knew it.
     const routed = new Set(stored.map(({ sourceId }) => DELETED_TOPIC + sourceId))
     const remembered = (known?.causes ?? []).filter((key) =>
@@ -101,7 +97,7 @@ const listCauses = (records: ControlRecords, topics: ReadonlyArray<MirroredTopic
       ...(cuts.get(name) ?? []).map((
         { targetId, version }
       ) => ({ kind: "written", key: `cut ${version}`, targetId } as const)),
-      ...given.map((targetId) => ({ kind: "written", key: "pass-over", targetId } as const))
+      ...(given.get(name) ?? []).map(({ id }) => ({ kind: "written", key: "pass-over", targetId: id } as const))
     ]
   }
   const byTarget = Map.groupBy([...topics, ...listOtherRoutes(topics)], ({ target }) => target)
@@ -116,7 +112,7 @@ const selectCurrent = (causes: ReadonlyArray<OnlyCopyCause> = [], { id }: Target
 
 /** Null unless the stored end offsets cover all of the causes. */
 const findStoredEnds = (records: ControlRecords, { id, name }: TargetRef, causes: ReadonlyArray<OnlyCopyCause>) => {
-  const stored = OnlyCopyRecord.get(records, [name])
+  const stored = readHistory(records).targetName(name).onlyCopy
   if (stored === undefined || wasRecreated(stored.id, id)) return null
   const covered = new Set(stored.causes)
   return causes.every(({ key }) => covered.has(key)) ? stored.ends : null
@@ -154,8 +150,8 @@ export const planOnlyCopyRecords = Effect.fnUntraced(function*(
   if (due.length === 0) return []
   const endsOf = yield* readEnds(target, due.map(({ copy }) => copy))
   return due.flatMap(({ causes, copy }): ReadonlyArray<ControlRecord> => {
-    const value = { id: copy.id, causes: causes.map(({ key }) => key), ends: endsOf(copy) }
-    return value.ends.includes(Infinity) ? [] : [OnlyCopyRecord.make([copy.name], value)]
+    const ends = endsOf(copy)
+    return ends.includes(Infinity) ? [] : [planOnlyCopy(copy, causes.map(({ key }) => key), ends)]
   })
 })
 

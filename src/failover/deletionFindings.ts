@@ -1,13 +1,13 @@
 /** What users have deleted on the source, and applications would still find on the target. Pure. */
 import { listFirst } from "../util/text.ts"
 import { partitionName } from "../kafka/wire/partitionName.ts"
-import { readMovedGroups } from "../flow/state/movedGroups.ts"
 import { aboutGroup, aboutTopic, type Finding, IF_INTENDED, makeFinding } from "../flow/findings/finding.ts"
 import type { DeletedTopicCopy } from "../offsets/deletedTopics.ts"
 import type { GroupInventory, ListedGroup } from "./groupInventory.ts"
 import { listMovingOffsets, type TopicSnapshot } from "./snapshot.ts"
 import type { FlowTopic } from "./topicInventory.ts"
 import { makeGroupCommand } from "../flow/findings/adminCommand.ts"
+import { readMovedGroups } from "../flow/state/flowCommands.ts"
 
 const reportDeletedRecords = (snapshot: TopicSnapshot, copy: DeletedTopicCopy): Finding => {
   const { flow } = snapshot

@@ -1,7 +1,6 @@
 /** Finds the copies that still have records from before a replay of those records. A comparison leaves these out. Needs only the target. */
 import { Effect } from "effect"
-import { ReplayStartRecord } from "../flow/state/commandRecords.ts"
-import { findReplay, mirroredBefore, replayKey } from "../flow/state/replays.ts"
+import { findReplay, findReplayStart, mirroredBefore } from "../flow/state/replays.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import { aboutTopic, type Finding, makeFinding } from "../flow/findings/finding.ts"
 import { findTopics } from "../kafka/admin/findTopics.ts"
@@ -21,7 +20,7 @@ const findReplayOffset = (records: ControlRecords, at: SourcePartition, copyId: 
   const latest = findReplay(records, at)
   // A replay after a truncation of the source mirrors other records than before.
   const replay = [latest, latest?.replaced].find((one) => one && one.from < one.to)
-  const start = replay ? ReplayStartRecord.get(records, [...replayKey(at), String(replay.generation)]) : undefined
+  const start = latest && replay ? findReplayStart(records, { ...latest, generation: replay.generation }) : undefined
   return start?.targetId === copyId ? start.targetOffset : 0
 }
 

@@ -3,7 +3,6 @@ import { listFirst } from "../util/text.ts"
 import { makeCommand } from "../flow/findings/commandText.ts"
 import { aboutFlow, aboutGroup, type Finding, makeFinding } from "../flow/findings/finding.ts"
 import { knownOr } from "../flow/findings/observed.ts"
-import { readMovedGroups } from "../flow/state/movedGroups.ts"
 import { BY_DEFAULT, type GroupInventory, type ListedGroup, listTopicsOf, makeExclusion } from "./groupInventory.ts"
 import { assessGroupDifferences } from "./groupDifferences.ts"
 import { assessGroupMoves } from "./groupMoves.ts"
@@ -12,6 +11,7 @@ import { assessOriginMove } from "./originFindings.ts"
 import { isInScope } from "./scope.ts"
 import type { FailoverSnapshot, TopicSnapshot } from "./snapshot.ts"
 import { isPromoted, omitHeartbeats, type OtherTopic, toNames } from "./topicInventory.ts"
+import { readMovedGroups } from "../flow/state/flowCommands.ts"
 
 /** No application resumes these: the ids that a console consumer draws at random, and the default ids of other mirrors. */
 const DISPOSABLE = /^(console-consumer-\d+|onceover-.*)$/

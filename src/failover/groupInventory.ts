@@ -7,7 +7,6 @@ import type { Group } from "../kafka/admin/groups.ts"
 import type { OffsetSettings } from "../config/offsetSettings.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
 import { isDenied } from "../kafka/wire/denied.ts"
-import { readMovedGroups } from "../flow/state/movedGroups.ts"
 import type { DeletedTopicCopy } from "../offsets/deletedTopics.ts"
 import type { CommitMode } from "../sync/groupCommit.ts"
 import type { AssessedOffset } from "../sync/groupPass.ts"
@@ -19,6 +18,7 @@ import { commitOriginMoves, type OriginMove, readOriginMoves } from "./originMov
 import type { FlowReader } from "./reader.ts"
 import { toClusterAddress } from "../flow/findings/adminCommand.ts"
 import type { ClusterAddress } from "../kafka/wire/clusterAddress.ts"
+import { readMovedGroups } from "../flow/state/flowCommands.ts"
 
 export const BY_DEFAULT = "in the default of groups.exclude"
 

@@ -3,7 +3,6 @@ import type { GroupPosition } from "../kafka/admin/groupOffsets.ts"
 import { listFirst } from "../util/text.ts"
 import { partitionName, partitionNameOf } from "../kafka/wire/partitionName.ts"
 import { makeCommand } from "../flow/findings/commandText.ts"
-import { hasMoveEnded, type LastOffsets, readMovedGroups } from "../flow/state/movedGroups.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import { aboutGroup, type Finding, makeFinding } from "../flow/findings/finding.ts"
 import type { AssessedOffset } from "../sync/groupPass.ts"
@@ -12,6 +11,7 @@ import { reportOvertaken } from "./offsetFindings.ts"
 import { listMovingOffsets, type TopicSnapshot } from "./snapshot.ts"
 import { isPromoted, toNames } from "./topicInventory.ts"
 import { readStoredGroups } from "../flow/state/groups.ts"
+import { hasMoveEnded, type LastOffsets, readMovedGroups } from "../flow/state/flowCommands.ts"
 
 const STREAMS_INTERNAL = /-(changelog|repartition|subscription-(registration|response)(-\d+)?-topic)$/i
 

@@ -9,7 +9,6 @@ import type { ResolvedFlow } from "../config/types.ts"
 import { makeGroupCommand } from "../flow/findings/adminCommand.ts"
 import { makeCommand } from "../flow/findings/commandText.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
-import { DirectionRecord } from "../flow/state/commandRecords.ts"
 import { aboutGroup, type Finding, IF_INTENDED, makeFinding, NEXT_STEP, type Remedy } from "../flow/findings/finding.ts"
 import { inOrder } from "../flow/findings/remedy.ts"
 import { IN_FLIGHT } from "../offsets/bounds.ts"
@@ -18,6 +17,7 @@ import type { GroupExcuse } from "../sync/missedRecords.ts"
 import type { TopicSnapshot } from "./snapshot.ts"
 import { toNames } from "./topicInventory.ts"
 import { readStoredGroups } from "../flow/state/groups.ts"
+import { readHistory } from "../flow/state/topicHistory.ts"
 
 type Offsets = ReadonlyArray<AssessedOffset>
 
@@ -197,7 +197,8 @@ const findRereads: OffsetRule = ({ flow }, group, offsets) => {
 
 /** A group keeps its offsets on the old primary, and after a forced failover those are later than the last synced ones. */
 const mayPrecedeFailover = (records: ControlRecords, { partition, targetCurrent, topic }: AssessedOffset): boolean =>
-  (targetCurrent ?? Infinity) <= (DirectionRecord.get(records, [topic])?.partitions[partition]?.targetOffset ?? -1)
+  (targetCurrent ?? Infinity) <=
+    (readHistory(records).topic(topic).direction?.partitions[partition]?.targetOffset ?? -1)
 
 const findAhead: OffsetRule = ({ file, flow, records: stored }, group, offsets) => {
   const skipping = offsets.filter(({ ahead }) => ahead?.writer === "unknown")

@@ -6,7 +6,6 @@ import { Clock, Effect, Schema } from "effect"
 import type { ResolvedFlow } from "../config/types.ts"
 import { type GroupKind, type GroupPosition, NOT_STARTED } from "../kafka/admin/groupOffsets.ts"
 import { partitionNameOf } from "../kafka/wire/partitionName.ts"
-import { readMovedGroups } from "../flow/state/movedGroups.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import { defineKind, withFlow } from "../flow/control/recordKind.ts"
 import { mayMirrorTopic, writesRenamedCopy } from "../topics/topology.ts"
@@ -21,6 +20,7 @@ import {
 } from "../sync/originOffsets.ts"
 import type { FlowReader } from "./reader.ts"
 import { json, Text, TwoParts } from "../flow/control/fields.ts"
+import { readMovedGroups } from "../flow/state/flowCommands.ts"
 
 /** [group id, topic of the target]: by partition, the offset in that original which `promote` has committed. */
 export const OriginCommitRecord = defineKind(

@@ -11,7 +11,7 @@ import type { LifecycleState } from "../flow/state/topicStates.ts"
 import type { FlowClusters } from "../flow/connect.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import { isHeartbeatTopic, isMirrorState, makeFileFilter, namingOf } from "../topics/naming.ts"
-import { indexOwnership, isWritable, type TargetRef } from "../topics/ownership.ts"
+import { indexOwnership, isWritable } from "../flow/state/ownership.ts"
 import { resolveTopics } from "../topics/refreshTopics.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { listNamedTopics } from "../topics/storedTopics.ts"
@@ -21,9 +21,10 @@ import { findHiddenTopics } from "../progress/hiddenTopics.ts"
 import type { Finding } from "../flow/findings/finding.ts"
 import { knownOr } from "../flow/findings/observed.ts"
 import { findAnyMirrorsHeartbeats, type HeartbeatContents, readHeartbeatContents } from "../topics/heartbeatContents.ts"
-import { OwnTopicsRecord } from "../flow/state/topicRecords.ts"
 import { readOppositeRecords } from "../topics/otherFlows.ts"
 import { describeLeftOut, describeUndecided } from "../topics/foreignTopics.ts"
+import type { TargetRef } from "../flow/state/topicRecords.ts"
+import { findOwnTopics } from "../flow/state/upgrade.ts"
 
 /** A topic that the file selects, and that this direction mirrors or has mirrored. */
 export interface FlowTopic extends MirroredTopic {
@@ -90,7 +91,7 @@ const readOwnHeartbeats = Effect.fnUntraced(
     const doubtful = new Set(contents.keys().filter((name) => contents.get(name) !== "heartbeats"))
     if (flow.reverses === undefined || doubtful.size === 0) return new Set<string>()
     const records = knownOr(yield* readOppositeRecords(flow, source), new Map<string, string>())
-    return doubtful.intersection(new Set(OwnTopicsRecord.get(records, [])))
+    return doubtful.intersection(findOwnTopics(records) ?? new Set<string>())
   }
 )
 

@@ -7,7 +7,6 @@
  * Every process derives that from the stored gap, so the block outlasts a restart, and ends once the record shows the gap as accepted.
  */
 import { Clock, Effect, Semaphore } from "effect"
-import { getTurn } from "../flow/state/turns.ts"
 import type { ResolvedFlow } from "../config/types.ts"
 import type { Log } from "../util/log.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
@@ -19,11 +18,12 @@ import {
   listStoredGaps,
   makeGapRules,
   type StoredGap,
-  toGapRecord
+  planGap
 } from "../flow/state/storedGaps.ts"
 import type { FoundGap } from "./sourceGaps.ts"
 import { partitionNameOf } from "../kafka/wire/partitionName.ts"
 import { Signal } from "../util/signal.ts"
+import { getTurn } from "../flow/state/directions.ts"
 
 export type GapStore = Pick<ControlLog, "cached" | "read" | "write">
 
@@ -118,7 +118,7 @@ export class GapPolicy {
       if (isNew) this.blocked.notify()
     }
     for (const gap of accepted) this.#announce(gap)
-    yield* store.write(accepted.map((gap) => toGapRecord({ ...gap, isAccepted: true })))
+    yield* store.write(accepted.map((gap) => planGap({ ...gap, isAccepted: true })))
   })
 
   /** Once this has succeeded, the gaps are stored, and `blocking` reflects them. */
@@ -132,7 +132,7 @@ export class GapPolicy {
       for (const gap of listNew()) this.#announce(gap)
       yield* store.read
       const wallMs = yield* Clock.currentTimeMillis
-      yield* store.write(listNew().map((gap) => toGapRecord(this.#toStored(gap, wallMs))))
+      yield* store.write(listNew().map((gap) => planGap(this.#toStored(gap, wallMs))))
       yield* this.#decide(gaps.flatMap((gap) => {
         const stored = findStoredGap(store.cached(), gap, gap.kind)
         return stored === undefined ? [] : [{ ...gap, ...stored }]

@@ -26,18 +26,25 @@ import type { WireError } from "../kafka/wire/errors.ts"
 import { partitionName, partitionNameOf, partitionNames, type SourcePartition } from "../kafka/wire/partitionName.ts"
 import { wasRecreated } from "../kafka/wire/topicId.ts"
 import { between, endOf, type RangeSet, subtract } from "../util/offsetRanges.ts"
-import { DirectionRecord } from "../flow/state/commandRecords.ts"
 import { findOpenings, hasSelectionMoved } from "../flow/state/directions.ts"
 import { readCommands, selectPermitted } from "../flow/state/flowCommands.ts"
 import { findReplay } from "../flow/state/replays.ts"
 import type { ControlRecord, ControlRecords } from "../flow/control/recordKind.ts"
 import type { ConnectedFlow } from "../topics/connectedFlow.ts"
-import { LogStartsRecord } from "../flow/state/topicRecords.ts"
 import { listSourcePartitions, type MirroredTopic } from "../topics/selectTopics.ts"
-import { firstOffsetToMirror, readIdentities } from "../topics/topicIds.ts"
 import type { GapPolicy } from "./gapPolicy.ts"
-import { GapBaselineRecord, makeGapRules } from "../flow/state/storedGaps.ts"
+import {
+  findFirstLogStart,
+  findLogStarts,
+  makeGapRules,
+  planAccountedStarts,
+  planBaselines,
+  readBaseline
+} from "../flow/state/storedGaps.ts"
 import { findGap, type FoundGap, type GapEvidence, type SourceGap, toFoundGap } from "./sourceGaps.ts"
+import { firstOffsetToMirror } from "../flow/state/starts.ts"
+import { readIdentities } from "../flow/state/identities.ts"
+import { readHistory } from "../flow/state/topicHistory.ts"
 
 export interface DoneLookup {
   /** All offsets that the ledger has for a partition. */
@@ -69,17 +76,6 @@ interface LogStartScan extends GapContext {
 const wantsLedger = (flow: ResolvedFlow): boolean =>
   flow.deliveryGuarantee === "exactly-once" && !offsetModeOf(flow).resumesFromTarget
 
-/** Null if the topic has no record, or the offset was unknown. A partition that was added later has no entry, and began at 0. */
-const findStoredOffset = (offsets: ReadonlyArray<number | null> | undefined, partition: number): number | null =>
-  offsets === undefined || offsets[partition] === null ? null : offsets[partition] ?? 0
-
-/** The first offset to compare with the ledger: 0 in a partition that was added later. Null if an earlier release stored none. */
-const readBaseline = (records: ControlRecords, { partition, topic, topicId }: SourcePartition): number | null => {
-  const baseline = findStoredOffset(GapBaselineRecord.get(records, [topic, topicId]), partition)
-  if (baseline === null) return null
-  return Math.max(baseline, LogStartsRecord.get(records, [topic, topicId])?.[partition] ?? 0)
-}
-
 /** Returns the gap, if there is one, among offsets that a lane or repair has found `missing` in the ledger or the offset map. */
 export const findGapAmong = (
   cluster: Cluster,
@@ -88,9 +84,8 @@ export const findGapAmong = (
   { logStart, mayBeEmpty = false, missing }: DeletedOffsets
 ): Effect.Effect<ReadonlyArray<FoundGap>, WireError> => {
   // A flow without the ledger stores no baseline. Its log start offsets are from when it first saw the topic.
-  const firstSeen = mayBeEmpty ? LogStartsRecord.get(records, [at.topic, at.topicId]) : undefined
-  const firstLogStart = findStoredOffset(firstSeen, at.partition)
-  const position = readBaseline(records, at) ?? firstLogStart ?? logStart
+  const firstSeen = mayBeEmpty ? findFirstLogStart(records, at) : null
+  const position = readBaseline(records, at) ?? firstSeen ?? logStart
   const evidence = { position, logStart, done: subtract(between(position, logStart), missing) }
   const found = findGap({ cluster, gapRules: makeGapRules(() => records) }, at, evidence)
   return Effect.map(found, (gap) => gap === null ? [] : [toFoundGap(mayBeEmpty ? { ...gap, atLeast: 0 } : gap)])
@@ -108,7 +103,7 @@ const listWatchedTopics = (
     const known = [...identities.get(source) ?? []]
     const isRecreated = known.some(([, { cluster }]) => cluster === clusters.sourceId) &&
       known.every(([id]) => wasRecreated(id, sourceId))
-    const stored = LogStartsRecord.get(records, [source, sourceId])
+    const stored = findLogStarts(records, topic)
     const isNew = stored === undefined && !isRecreated && findOpenings(records, topic) === null
     const accounted = partitionNames(source, partitions).map((name, partition) =>
       isNew || stored?.[partition] === null ? starts.get(name) ?? null : stored?.[partition] ?? 0
@@ -145,7 +140,8 @@ const readBegun = Effect.fnUntraced(function*(
     if (position !== undefined) return position < logStart ? { position, logStart, done: yield* doneIn(at) } : null
   }
   const baseline = readBaseline(records, at)
-  const accounted = baseline ?? LogStartsRecord.get(records, [at.topic, at.topicId])?.[at.partition] ?? null
+  const accounted = baseline ?? findLogStarts(records, { source: at.topic, sourceId: at.topicId })?.[at.partition] ??
+    null
   if (!wantsLedger(flow) || accounted === null || logStart <= accounted) return null
   // A replay reports what has expired when it starts.
   if (findReplay(records, at)?.start === null) return null
@@ -175,7 +171,7 @@ const judgeUnbegunGaps = Effect.fnUntraced(function*(
     // A transform may have dropped the records, or routed them elsewhere.
     const isCertain = topic.isRecreated || (chain === null && hasNoCopy)
     const hasWaitedForReverse = openings === null &&
-      (hasSelectionMoved(records) || DirectionRecord.get(records, [topic.source]) !== undefined)
+      (hasSelectionMoved(records) || readHistory(records).topic(topic.source).wasReversed)
     // A flow with equal offsets cannot set on.source.gap: continue.
     const isAccepted = hasWaitedForReverse || offsetModeOf(flow).keepsOffsets
     return toFoundGap({ ...gap, atLeast: isCertain ? gap.atMost : 0 }, isAccepted)
@@ -213,22 +209,10 @@ const planLogStarts = (
   const ends = new Map(reported.map((gap) => [partitionNameOf(gap), gap.to]))
   return topics.flatMap(({ accounted, source, sourceId }) => {
     const offsets = accounted.map((offset, partition) => ends.get(partitionName(source, partition)) ?? offset)
-    const isStored = LogStartsRecord.get(records, [source, sourceId])?.join() === offsets.join()
-    return isStored ? [] : [LogStartsRecord.make([source, sourceId], offsets)]
+    const isStored = findLogStarts(records, { source, sourceId })?.join() === offsets.join()
+    return isStored ? [] : [planAccountedStarts({ source, sourceId }, offsets)]
   })
 }
-
-const planBaselines = (
-  records: ControlRecords,
-  topics: ReadonlyArray<MirroredTopic>,
-  starts: LogStarts
-): ReadonlyArray<ControlRecord> =>
-  topics.flatMap(({ partitions, source, sourceId }) => {
-    const stored = GapBaselineRecord.get(records, [source, sourceId])
-    if (stored?.includes(null) === false) return []
-    const offsets = partitionNames(source, partitions).map((name, n) => stored?.[n] ?? starts.get(name) ?? null)
-    return [GapBaselineRecord.make([source, sourceId], offsets)]
-  })
 
 export type LogStartCheck = ReturnType<typeof makeLogStartCheck>
 
@@ -244,7 +228,7 @@ export const makeLogStartCheck = (policy: GapPolicy, current: () => ControlRecor
     const records = current()
     const due = topics.filter((topic) =>
       checked.get(topic.source) !== summarize(topic) ||
-      LogStartsRecord.get(records, [topic.source, topic.sourceId]) === undefined
+      findLogStarts(records, topic) === undefined
     )
     const unpaused = selectPermitted(readCommands(records), "records", due)
     const watched = listWatchedTopics(context, records, due, starts)

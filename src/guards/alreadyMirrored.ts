@@ -21,10 +21,10 @@ import { describeDuplicated, describeLeftOut, groupByOwnership } from "../topics
 import { isHeartbeatTopic } from "../topics/naming.ts"
 import { sampleCopies } from "../topics/sampleCopies.ts"
 import { listSourcePartitions, type MirroredTopic } from "../topics/selectTopics.ts"
-import { readIdentities } from "../topics/topicIds.ts"
 import { coversRetainedRecords, NO_LEDGER, readFlowLedger } from "../txn/ledger/readLedger.ts"
 import type { Facts } from "./facts.ts"
 import { type Guard, NO_FINDINGS } from "./guard.ts"
+import { readIdentities } from "../flow/state/identities.ts"
 
 type Topics = ReadonlyArray<MirroredTopic>
 

@@ -1,8 +1,8 @@
 /** Warns before the flow stores a start that depends on the order of keys. The topic refresh does so for topics that appear later. */
 import { Effect } from "effect"
-import { StartPositionRecord } from "../flow/state/topicRecords.ts"
 import { reportStartConflicts } from "../topics/startConflicts.ts"
 import type { Guard } from "./guard.ts"
+import { readHistory } from "../flow/state/topicHistory.ts"
 
 export const ambiguousStart: Guard = {
   task: "topic.start",
@@ -10,9 +10,8 @@ export const ambiguousStart: Guard = {
   when: "start",
   run: ({ controlLog, flow, topics }) =>
     Effect.sync(() => {
-      const unseen = topics.filter(({ sourceId }) =>
-        StartPositionRecord.get(controlLog.cached(), [sourceId]) === undefined
-      )
+      const history = readHistory(controlLog.cached())
+      const unseen = topics.filter((topic) => history.source(topic).start === undefined)
       return { findings: reportStartConflicts(flow, unseen.map(({ source }) => source)) }
     })
 }

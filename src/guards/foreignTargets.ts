@@ -1,5 +1,5 @@
 /**
- * Reports the target topics that the flow does not own (topics/ownership.ts). A flow that has run leaves such a topic out, and
+ * Reports the target topics that the flow does not own (flow/state/ownership.ts). A flow that has run leaves such a topic out, and
  * mirrors the others. A new flow is refused if the topics show that the whole file is a mistake.
  *
  * `claims` comes from the topic refresh. Its `leftOut` are the topics that the flow does not mirror because others use their target
@@ -16,20 +16,19 @@ import {
   describeLeftOut,
   groupByOwnership
 } from "../topics/foreignTopics.ts"
-import { holdsCopies } from "../topics/ownership.ts"
-import { listEverStoredTopics } from "../topics/storedTopics.ts"
+import { holdsCopies } from "../flow/state/ownership.ts"
 import { listKnownTopics } from "../topics/targetEvidence.ts"
 import type { Facts } from "./facts.ts"
 import type { Guard } from "./guard.ts"
 import { readControlTopic } from "../flow/control/otherControlTopics.ts"
 import { failIfUnavailable, readOppositeRecords } from "../topics/otherFlows.ts"
 import { makeCommand } from "../flow/findings/commandText.ts"
-import { DirectionRecord } from "../flow/state/commandRecords.ts"
-import { readCommands } from "../flow/state/flowCommands.ts"
 import { toTopicState } from "../flow/state/topicStates.ts"
 import { knownOr } from "../flow/findings/observed.ts"
 import { wasRecreated } from "../kafka/wire/topicId.ts"
 import { listTopics } from "../util/plural.ts"
+import { listEverStoredTopics } from "../flow/state/identities.ts"
+import { readHistory } from "../flow/state/topicHistory.ts"
 
 /** A flow keeps its control topic on its target. One on the source shows that the flow has run the other way. */
 const findOwnControlTopic = Effect.fnUntraced(function*({ clusters, flow }: Facts) {
@@ -59,12 +58,12 @@ const findLostPrimary = Effect.fnUntraced(function*({ claims, clusters, config, 
   const onTarget = new Map([...yield* targetTopics, ...inUse])
   if (onTarget.size === 0) return []
   const records = knownOr(yield* readOppositeRecords(flow, clusters.source), new Map<string, string>())
-  const { stateOf } = readCommands(records)
+  const history = readHistory(records)
   const lost = [...topics, ...leftOut].filter(({ target }) => {
-    const direction = DirectionRecord.get(records, [target])
-    const isReversed = direction?.isOpen === true && toTopicState(stateOf(target)) !== "promoted"
+    const { opened, state } = history.topic(target)
+    const isReversed = opened !== undefined && toTopicState(state) !== "promoted"
     const now = onTarget.get(target)
-    return isReversed && now !== undefined && wasRecreated(direction.topicId, now.id)
+    return isReversed && now !== undefined && wasRecreated(opened.topicId, now.id)
   })
   if (lost.length === 0) return []
   const names = listTopics(lost.map(({ target }) => target))

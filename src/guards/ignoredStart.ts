@@ -8,10 +8,10 @@ import { aboutFlow, makeFinding } from "../flow/findings/finding.ts"
 import { fetchStartedOffsets } from "../kafka/admin/groupOffsets.ts"
 import { listAllGroups } from "../kafka/admin/groups.ts"
 import { checkHasHadRecords } from "../kafka/admin/hasHadRecords.ts"
-import { StartPositionRecord } from "../flow/state/topicRecords.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { listTopics } from "../util/plural.ts"
 import { type Guard, NO_FINDINGS } from "./guard.ts"
+import { readHistory } from "../flow/state/topicHistory.ts"
 
 const SKIP_BACKLOG = "To skip the waiting records, stop the flow, and give it both a new name and a new group.id. " +
   "The target keeps its copies, so promote later reports the skipped records, and needs --allow differences"
@@ -21,7 +21,7 @@ export const ignoredStart: Guard = {
   subject: "whether the flow starts where its file says",
   when: "start",
   run: Effect.fnUntraced(function*({ clusters: { source, target }, controlLog, flow, topics }) {
-    const readStart = ({ sourceId }: MirroredTopic) => StartPositionRecord.get(controlLog.cached(), [sourceId])
+    const readStart = (topic: MirroredTopic) => readHistory(controlLog.cached()).source(topic).start
     const known = topics.filter((topic) => startOf(flow, topic.source) !== "earliest" && readStart(topic) !== undefined)
     if (known.length === 0) return NO_FINDINGS
     const hasHadRecords = yield* checkHasHadRecords(target, known.map((topic) => topic.target))

@@ -3,7 +3,6 @@
  * until its new id is stored (topics/refillGate.ts), so after a crash the next topic refresh finds the copy as it was.
  */
 import { Effect } from "effect"
-import { DirectionRecord } from "../flow/state/commandRecords.ts"
 import { findClaimedGeneration } from "../flow/state/replays.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import { aboutTopic, type Finding, makeFinding } from "../flow/findings/finding.ts"
@@ -16,6 +15,7 @@ import { isRefilled } from "../topics/refillGate.ts"
 import { listSourcePartitions, type MirroredTopic } from "../topics/selectTopics.ts"
 import type { Facts } from "./facts.ts"
 import { LAST_REFRESH, makePermission } from "../topics/permission.ts"
+import { readHistory } from "../flow/state/topicHistory.ts"
 
 const CONCURRENCY = 4
 
@@ -64,7 +64,7 @@ export const orderRefills = Effect.fnUntraced(function*(
   // `reverse` orders the replay of a new copy itself.
   const wanted = recreated.filter((topic) =>
     isRefilled(flow, topic) && may("management", topic, LAST_REFRESH) && may("replays", topic, LAST_REFRESH) &&
-    DirectionRecord.get(records, [topic.source])?.awaitsReplay !== true
+    !readHistory(records).topic(topic.source).awaitsReplay
   )
   const inspect = (topic: MirroredTopic) =>
     Effect.map(

@@ -17,8 +17,7 @@ import { ACCEPT_DUPLICATES } from "../topics/foreignTopics.ts"
 import { isHeartbeatTopic } from "../topics/naming.ts"
 import { listWriters, readOtherFlows } from "../topics/otherFlows.ts"
 import { listSourcePartitions, type MirroredTopic } from "../topics/selectTopics.ts"
-import { findTargetId } from "../topics/targetIds.ts"
-import { firstOffsetToMirror } from "../topics/topicIds.ts"
+import { findTargetId } from "../flow/state/routes.ts"
 import { listsAllMirrored, mirroredEndOffset, readFlowLedger } from "../txn/ledger/readLedger.ts"
 import { endOf } from "../util/offsetRanges.ts"
 import { listTopics } from "../util/plural.ts"
@@ -26,6 +25,7 @@ import type { Facts } from "./facts.ts"
 import { type Guard, NO_FINDINGS } from "./guard.ts"
 import { readCommands } from "../flow/state/flowCommands.ts"
 import { listCheckingGroups } from "../flow/state/repair.ts"
+import { firstOffsetToMirror } from "../flow/state/starts.ts"
 
 type Topics = ReadonlyArray<MirroredTopic>
 

@@ -1,5 +1,5 @@
 /**
- * Detects target topics that were deleted and recreated (topics/targetIds.ts) while the source still retains their
+ * Detects target topics that were deleted and recreated (flow/state/routes.ts) while the source still retains their
  * records. The flow continues from its offsets, so the new topic lacks those records.
  *
  * A control record stores how far the flow had mirrored when it noticed. Every process reports the finding, also after
@@ -19,14 +19,19 @@ import type { WireError } from "../kafka/wire/errors.ts"
 import { partitionName, partitionNames } from "../kafka/wire/partitionName.ts"
 import { makeFullReplay } from "../flow/findings/commandText.ts"
 import { readCommands } from "../flow/state/flowCommands.ts"
-import { findReplay, listPausedReplays, replayStartKey, writesTo } from "../flow/state/replays.ts"
+import { findReplay, listPausedReplays, planReplayStart, writesTo } from "../flow/state/replays.ts"
 import type { ControlRecord, ControlRecords } from "../flow/control/recordKind.ts"
-import { DirectionRecord, ReplayStartRecord } from "../flow/state/commandRecords.ts"
 import { addReplacements, readReplacements } from "../replay/replaceCopy.ts"
-import { TargetRecreatedRecord } from "../flow/state/topicRecords.ts"
 import { isHeartbeatTopic } from "../topics/naming.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
-import { hasStoredId, toTopicRoute, compareTargetIds, type TopicRoute } from "../topics/targetIds.ts"
+import {
+  compareTargetIds,
+  findLostCopies,
+  hasStoredId,
+  planEndOfLoss,
+  planLostCopies,
+  type TopicRoute
+} from "../flow/state/routes.ts"
 import { dropsAll, isTargetCertain, listOtherRoutes } from "../mirror/transforms/routed.ts"
 import type { Facts } from "./facts.ts"
 import { orderRefills, reportOrdered, reportWaiting } from "./refill.ts"
@@ -36,6 +41,8 @@ import { isRetained, type MirroredOffsets, readMirroredOffsets } from "./mirrore
 import { findTopics } from "../kafka/admin/findTopics.ts"
 import { offsetModeOf } from "../config/offsetMode.ts"
 import { aboutTopic, type Finding, makeFinding } from "../flow/findings/finding.ts"
+import { toTopicRoute } from "../topics/storedTopics.ts"
+import { readHistory } from "../flow/state/topicHistory.ts"
 
 type WrittenTopic = MirroredTopic & TopicRoute
 
@@ -48,8 +55,6 @@ interface DamagedTopic extends MirroredTopic {
 
 /** Limits reads of offsets and of the ledger, because the topic refresh waits for them and a ledger can be long. */
 const READ_TIMEOUT_MS = 10_000
-
-const keyOf = ({ sourceId, target }: Pick<TopicRoute, "sourceId" | "target">) => [target, sourceId] as const
 
 /**
  * Returns the source offsets below which records may have gone to the deleted target topic. Uses the source's end offsets
@@ -111,7 +116,7 @@ const moveUnwrittenReplays = (
   lost.flatMap((offset, partition) => {
     const replay = findReplay(records, { topic, topicId, partition })
     if (replay === null || writesTo(replay, targetId) || offset > replay.from) return []
-    return [ReplayStartRecord.make(replayStartKey(replay), { targetId, targetOffset: 0 })]
+    return [planReplayStart(replay, { targetId, targetOffset: 0 })]
   })
 
 /**
@@ -214,9 +219,9 @@ const listDamaged = (
   { findTargetId, unrefilled, written }: Recreations,
   lost: MirroredOffsets
 ): ReadonlyArray<DamagedTopic> => {
-  const added = new Map(unrefilled.map((topic) => TargetRecreatedRecord.make(keyOf(topic), lost(topic))))
+  const added = new Map(unrefilled.map((topic) => planLostCopies(topic, lost(topic))))
   return written.flatMap((topic) => {
-    const offsets = TargetRecreatedRecord.get(added, keyOf(topic)) ?? TargetRecreatedRecord.get(known, keyOf(topic))
+    const offsets = findLostCopies(added, topic) ?? findLostCopies(known, topic)
     const targetId = findTargetId(topic)
     return offsets === undefined ? [] : [{ ...topic, targetId, offsets: dropReplayed(known, topic, targetId, offsets) }]
   })
@@ -231,13 +236,12 @@ const reviewDamage = Effect.fnUntraced(
     const logStarts = (yield* listReachableStartOffsets(facts.clusters.source, damaged)).found
     for (const topic of damaged) {
       const isIncomplete = isRetained(topic, topic.offsets, logStarts)
-      // `reverse` is making a new copy, and orders the replay itself.
-      const awaitsReplay = DirectionRecord.get(known, [topic.source])?.awaitsReplay === true
+      const { awaitsReplay } = readHistory(known).topic(topic.source)
       if (isIncomplete && !awaitsReplay) findings.push(describeRecreated(facts, topic, topic.targetId))
       if (isIncomplete || (yield* awaitsFirstCopy(facts, topic))) {
-        const [key, value] = TargetRecreatedRecord.make(keyOf(topic), topic.offsets)
+        const [key, value] = planLostCopies(topic, topic.offsets)
         if (known.get(key) !== value) records.push([key, value])
-      } else records.push(TargetRecreatedRecord.tombstone(keyOf(topic)))
+      } else records.push(planEndOfLoss(topic))
     }
     return { findings, records }
   }

@@ -2,7 +2,7 @@
  * Detects target topics whose names changed since the flow last ran (replication.policy, its separator, topic.mapping, an
  * alias or a router). The flow continues from its offsets, so the new topics lack the records that went to the old ones.
  *
- * Usually the topic id records in the control topic (topics/targetIds.ts) show the former target name. Where they do not,
+ * Usually the topic id records in the control topic (flow/state/routes.ts) show the former target name. Where they do not,
  * this guard stores a name history there. The finding ends when the source has deleted the missing records, the old names are
  * restored, or the group reads everything again, as it does in a replay.
  *
@@ -19,10 +19,8 @@ import { ZERO_UUID } from "../kafka/wire/protocol/schema.ts"
 import { nowMs } from "../kafka/wire/retry.ts"
 import { findLastGeneration, findReplay } from "../flow/state/replays.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
-import { TargetNamesRecord } from "../flow/state/topicRecords.ts"
 import { isHeartbeatTopic } from "../topics/naming.ts"
 import { listSourcePartitions, type MirroredTopic } from "../topics/selectTopics.ts"
-import { listStoredRoutes } from "../topics/targetIds.ts"
 import { isRerouted, isTargetCertain } from "../mirror/transforms/routed.ts"
 import type { Facts, FlowEnds } from "./facts.ts"
 import type { Guard, GuardResult } from "./guard.ts"
@@ -31,6 +29,8 @@ import { type MirroredOffsets, readMirroredOffsets } from "./mirroredOffsets.ts"
 import { aboutFlow, type Finding, makeFinding, NEXT_STEP } from "../flow/findings/finding.ts"
 import { inOrder } from "../flow/findings/remedy.ts"
 import { makeFullReplay } from "../flow/findings/commandText.ts"
+import { planTargetPeriods } from "../flow/state/routes.ts"
+import { indexTargetPeriods } from "../flow/state/upgrade.ts"
 
 // The target topics that one source topic was mirrored to over time.
 
@@ -87,7 +87,7 @@ type RenameFacts = FlowEnds & Pick<Facts, "chain" | "topics" | "isLastPass"> & {
   readonly config: Pick<Facts["config"], "path">
 }
 
-interface TopicHistory {
+interface TopicNames {
   readonly topic: MirroredTopic
   /** The current target topic, after transforms. */
   readonly target: string
@@ -104,19 +104,7 @@ const MAX_TIMEOUT_MS = 30_000
 const BACKOFF_FACTOR = 4
 
 const keyOf = ({ source, sourceId }: MirroredTopic): string => `${sourceId} ${source}`
-const isRenamed = ({ history, target }: TopicHistory): boolean => lastPeriod(history).target !== target
-
-/** The returned function gives null for a topic that the control records do not mention. */
-const loadHistories = (records: ControlRecords): (topic: MirroredTopic) => NameHistory | null => {
-  const writers = Map.groupBy(listStoredRoutes(records), ({ sourceId }) => sourceId)
-  return (topic) => {
-    const stored = TargetNamesRecord.get(records, [topic.source, topic.sourceId])
-    if (stored !== undefined) return stored
-    const targets = topic.sourceId === ZERO_UUID ? [] : writers.get(topic.sourceId) ?? []
-    const last = targets.find(({ target }) => target === topic.target) ?? targets.at(-1)
-    return last === undefined ? null : [{ target: last.target, from: [] }]
-  }
-}
+const isRenamed = ({ history, target }: TopicNames): boolean => lastPeriod(history).target !== target
 
 export type NameCheck =
   | { readonly kind: "nothing" }
@@ -136,7 +124,7 @@ export class RenameDetector {
   /** Source topics whose name history is up to date. Names cannot change while a flow runs, so each is checked once. */
   readonly #resolved = new Set<string>()
   /** The resolved topics that have had more than one target topic. */
-  readonly #renamed = new Map<string, TopicHistory>()
+  readonly #renamed = new Map<string, TopicNames>()
   /**
    * Per source topic, how far each partition was mirrored when this guard first read it. Later records go to the current
    * target topics.
@@ -162,7 +150,7 @@ export class RenameDetector {
     })
   }
 
-  #readOffsets(facts: RenameFacts, pending: ReadonlyArray<TopicHistory>): Effect.Effect<void, WireError> {
+  #readOffsets(facts: RenameFacts, pending: ReadonlyArray<TopicNames>): Effect.Effect<void, WireError> {
     const unread = pending.filter(({ topic }) => !this.#offsets.has(keyOf(topic)))
     if (unread.length === 0) return Effect.void
     const topics = unread.map(({ topic }) => topic)
@@ -184,7 +172,7 @@ export class RenameDetector {
   }
 
   /** Returns the topic's name history, updated with its current target name. Null if a request that this needs has failed. */
-  #updateHistory(entry: TopicHistory, hasHadRecords: ((name: string) => HasHadRecords) | null): NameHistory | null {
+  #updateHistory(entry: TopicNames, hasHadRecords: ((name: string) => HasHadRecords) | null): NameHistory | null {
     const { history, target, topic } = entry
     const offsets = this.#offsets.get(keyOf(topic))
     if (offsets === undefined) return null
@@ -205,7 +193,7 @@ export class RenameDetector {
    * Updates the pending name histories and finds the target topics that lack records. Returns the histories that could be
    * updated.
    */
-  #resolve(facts: RenameFacts, pending: ReadonlyArray<TopicHistory>): Effect.Effect<ReadonlyArray<TopicHistory>> {
+  #resolve(facts: RenameFacts, pending: ReadonlyArray<TopicNames>): Effect.Effect<ReadonlyArray<TopicNames>> {
     return Effect.gen({ self: this }, function*() {
       const formerTargets = pending.filter(isRenamed).map(({ history }) => lastPeriod(history).target)
       const [, hasHadRecords] = yield* Effect.all([
@@ -235,7 +223,7 @@ export class RenameDetector {
     })
   }
 
-  #resolveWithBackoff(facts: RenameFacts, pending: ReadonlyArray<TopicHistory>) {
+  #resolveWithBackoff(facts: RenameFacts, pending: ReadonlyArray<TopicNames>) {
     return Effect.gen({ self: this }, function*() {
       const startMs = yield* nowMs
       if (facts.isLastPass) this.#timeoutMs = MAX_TIMEOUT_MS
@@ -293,9 +281,9 @@ export class RenameDetector {
       const { chain, flow, topics } = facts
       this.#records = known
       const unresolved = topics.filter((topic) => !this.#resolved.has(keyOf(topic)))
-      const historyOf = unresolved.length === 0 ? () => null : loadHistories(known)
+      const historyOf = unresolved.length === 0 ? () => null : indexTargetPeriods(known)
       const toStore = new Map<MirroredTopic, NameHistory>()
-      const pending: Array<TopicHistory> = []
+      const pending: Array<TopicNames> = []
       for (const topic of unresolved) {
         const { source, sourceId, target } = topic
         const isIgnored = isHeartbeatTopic(flow, source) || !isTargetCertain(chain, topic)
@@ -312,9 +300,7 @@ export class RenameDetector {
       for (const { history, topic } of yield* this.#resolveWithBackoff(facts, pending)) toStore.set(topic, history)
       return {
         ...this.#describe(facts),
-        records: [...toStore].map(([{ source, sourceId }, history]) =>
-          TargetNamesRecord.make([source, sourceId], history)
-        )
+        records: [...toStore].map(([topic, history]) => planTargetPeriods(topic, history))
           .filter(([key, value]) => known.get(key) !== value)
       }
     })

@@ -14,10 +14,10 @@ import { inOrder } from "../flow/findings/remedy.ts"
 import { listTopics } from "../util/plural.ts"
 import { isRerouted } from "../mirror/transforms/routed.ts"
 import { APPEND_TIME, CREATE_TIME, makeConfigRules, TIMESTAMP_TYPE } from "../topics/configs.ts"
-import { CreatedTopicRecord } from "../flow/state/topicRecords.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { FUTURE_LIMIT, PAST_LIMIT, UNLIMITED } from "../topics/topicLimits.ts"
 import type { Facts } from "./facts.ts"
+import { readHistory } from "../flow/state/topicHistory.ts"
 
 const LIMITS = [FUTURE_LIMIT, PAST_LIMIT] as const
 const DEFAULT_FUTURE_LIMIT = "3600000"
@@ -98,7 +98,7 @@ const makeSyncFilter = ({ controlLog, flow }: Facts) => {
   return (topic: MirroredTopic, config: string): boolean =>
     flow.control.syncSettings && flow.reverses === undefined && rules.copies(topic.target, config) &&
     may("configs", topic, LAST_REFRESH) &&
-    (!isRerouted(topic) || CreatedTopicRecord.get(records, [topic.target]) !== undefined)
+    (!isRerouted(topic) || readHistory(records).targetName(topic.target).createdId !== undefined)
 }
 
 /** One finding per difference, also for topics that are not created yet. Topics whose configs may not be described are skipped. */

@@ -28,7 +28,6 @@ import { listsAllMirrored, mirroredEndOffset, NO_LEDGER, readFlowLedger } from "
 import { confirmPositions } from "../sync/sharePositions.ts"
 import { readTopicMapping } from "../topics/readMapping.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
-import { readIdentities } from "../topics/topicIds.ts"
 import { NO_OFFSETS, readStoredOffsets, type StoredOffsets } from "./storedOffsets.ts"
 import { canAdvanceTo, decideImport, type OwnPosition, type PartitionImport } from "./partitionImport.ts"
 import type { Mm2State } from "./connectorStates.ts"
@@ -36,8 +35,9 @@ import { findHeartbeatTopics } from "../topics/heartbeatContents.ts"
 import { recordInLedger, recordInMap, type ResumedPartition } from "./recordCopies.ts"
 import { findFirstOriginal, findResumption, hasRecords } from "./resumption.ts"
 import { makeControlLog } from "../flow/control/controlLog.ts"
-import { OwnershipRecord } from "../flow/state/topicRecords.ts"
-import { OWNED, type TargetRef } from "../topics/ownership.ts"
+import { OWNED, planClaim } from "../flow/state/ownership.ts"
+import { readIdentities } from "../flow/state/identities.ts"
+import type { TargetRef } from "../flow/state/topicRecords.ts"
 
 export interface ImportedFlow {
   readonly flow: string
@@ -344,7 +344,7 @@ const storeOwnership = Effect.fnUntraced(
   function*(flow: ResolvedFlow, clusters: FlowClusters, proven: ReadonlyArray<TargetRef>) {
     if (proven.length === 0) return
     const controlLog = yield* makeControlLog({ ...clusters, flow: flow.name, log: () => {} })
-    yield* controlLog.write(proven.map(({ id, name }) => OwnershipRecord.make([name], { ...OWNED, id })))
+    yield* controlLog.write(proven.map((target) => planClaim(target, OWNED)))
   }
 )
 

@@ -11,9 +11,8 @@
 import { between, endOf, firstUncovered, intersect, subtract } from "../util/offsetRanges.ts"
 import { partitionNameOf, type TopicPartition } from "../kafka/wire/partitionName.ts"
 import { isTopicId, wasRecreated } from "../kafka/wire/topicId.ts"
-import { findReplay, keptBelow, listReplayHistory } from "../flow/state/replays.ts"
-import { TargetIdRecord } from "../flow/state/topicRecords.ts"
-import { replacedBelow } from "../topics/targetIds.ts"
+import { findReplay, keptBelow } from "../flow/state/replays.ts"
+import { findDirectTargetId, replacedBelow } from "../flow/state/routes.ts"
 import { findReusedFrom } from "../flow/state/storedGaps.ts"
 import { findOrderedEnd, listLateRuns, toMappedOffsets } from "./lateCopies.ts"
 import { findFloor } from "./lowerBounds.ts"
@@ -30,6 +29,7 @@ import {
   toTargetPartition,
   type TranslationSnapshot
 } from "./snapshot.ts"
+import { listReplayHistory } from "../flow/state/upgrade.ts"
 
 export type BoundName =
   /** The first unread copy in the offset map. */
@@ -174,7 +174,7 @@ const boundRecreatedTarget: FindBounds = (snapshot, request) => {
   if (rule !== "order" || findReplay(records, toSourcePartition(request))?.start?.targetId === topicId) return []
   const { sourceId } = request.topic
   const firstUnmapped = findFirstUnmapped(snapshot, request, request.position)
-  const followsDeletedCopy = wasRecreated(TargetIdRecord.get(records, [target, sourceId]) ?? topicId, topicId) ||
+  const followsDeletedCopy = wasRecreated(findDirectTargetId(records, target, sourceId) ?? topicId, topicId) ||
     (firstUnmapped > 0 && firstUnmapped <= replacedBelow(records, { target, sourceId }, partition))
   return followsDeletedCopy ? anywhere("recreated-target") : []
 }

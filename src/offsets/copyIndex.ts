@@ -10,13 +10,12 @@ import { intersect, type OffsetRange, type RangeSet, rangeSet, subtract, union }
 import { partitionNameOf } from "../kafka/wire/partitionName.ts"
 import { wasRecreated } from "../kafka/wire/topicId.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
-import { ReplayRecord, ReplayStartRecord } from "../flow/state/commandRecords.ts"
-import { TargetIdRecord } from "../flow/state/topicRecords.ts"
-import { replacedBelow } from "../topics/targetIds.ts"
+import { findDirectTargetId, replacedBelow } from "../flow/state/routes.ts"
 import { generationOf, type OffsetMap, type SourcePartitionMap } from "./offsetMap.ts"
 import { type BlockReader, type FindRestored, NO_HISTORY, UNRESTORED } from "./restoreRuns.ts"
 import { toTargetRanges } from "./run.ts"
 import type { Runs } from "./runs.ts"
+import { findReplayRequest, findReplayStart } from "../flow/state/replays.ts"
 
 interface IndexedRuns {
   readonly entry: SourcePartitionMap
@@ -53,14 +52,13 @@ export const indexCopies = (map: OffsetMap, records: ControlRecords, history = N
 
 /** The offset below which the runs apply: 0 if they went to a deleted topic. Superseded copies precede their replay's. */
 const findLimit = (records: ControlRecords, { entry, isSuperseded }: IndexedRuns, at: IdentifiedPartition): number => {
-  const targetId = TargetIdRecord.get(records, [at.topic, entry.topicId]) ?? at.topicId
+  const targetId = findDirectTargetId(records, at.topic, entry.topicId) ?? at.topicId
   if (!isSuperseded && !wasRecreated(targetId, at.topicId)) return Infinity
-  const key = [entry.topicId, String(entry.partition)] as const
-  const start = ReplayStartRecord.get(records, [...key, String(generationOf(entry))])
+  const replay = { topicId: entry.topicId, partition: entry.partition, generation: generationOf(entry) }
+  const start = findReplayStart(records, replay)
   // The target topic was recreated, so only a replay into the new one has copies there.
   if (!isSuperseded) return start?.targetId === at.topicId ? Infinity : 0
-  const latest = ReplayRecord.get(records, key)
-  const request = [latest, latest?.replaced].find((one) => one?.generation === generationOf(entry))
+  const request = findReplayRequest(records, replay)
   const wasDeleted = request ? request.earlierTargetId !== at.topicId : false
   return start?.targetId === at.topicId && !wasDeleted ? start.targetOffset : 0
 }

@@ -5,11 +5,9 @@
  * them after a failover. The control topic has every id that the name has had, and the offset map shows where each id's copies end.
  */
 import { partitionNameOf, type TopicPartition } from "../kafka/wire/partitionName.ts"
-import { DirectionRecord } from "../flow/state/commandRecords.ts"
-import { findTargetId } from "../topics/targetIds.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
-import { readIdentities } from "../topics/topicIds.ts"
 import type { TranslationSnapshot } from "./snapshot.ts"
+import { readHistory } from "../flow/state/topicHistory.ts"
 
 export type DeletedTopicCopy = Pick<MirroredTopic, "source" | "target">
 
@@ -17,27 +15,21 @@ export const listDeletedTopicCopies = (
   { map, records, target: bounds }: TranslationSnapshot,
   topics: ReadonlyArray<MirroredTopic>
 ): ReadonlyArray<DeletedTopicCopy> => {
-  const identities = readIdentities(records)
+  const history = readHistory(records)
   const mapped = Map.groupBy(map.sources, ({ topicId }) => topicId)
   const retainsBelow = (at: TopicPartition, end: number): boolean =>
     end > (bounds.starts.get(partitionNameOf(at)) ?? Infinity)
 
   const retainsCopies = ({ source, sourceId, target }: MirroredTopic): boolean =>
-    [...identities.get(source)?.keys() ?? []]
-      .filter((id) => id !== sourceId && findTargetId(records, target, id) === bounds.topics.get(target)?.id)
+    history.source({ source, sourceId }).listPredecessorsIn(target, bounds.topics.get(target)?.id)
       .flatMap((id) => mapped.get(id) ?? [])
       .flatMap(({ targets }) => [...targets.values()])
       .some((at) => at.topic === target && retainsBelow(at, at.runs.targetEnd))
 
   /** The map lacks the records that the target had when `reverse` opened the direction. */
-  const retainsOriginals = ({ source, sourceId, target }: MirroredTopic): boolean => {
-    const direction = DirectionRecord.get(records, [source])
-    if (direction?.isOpen !== true || direction.topicId === sourceId) return false
-    return direction.targetId === bounds.topics.get(target)?.id &&
-      direction.partitions.some(({ targetOffset }, partition) =>
-        retainsBelow({ topic: target, partition }, targetOffset)
-      )
-  }
+  const retainsOriginals = ({ source, sourceId, target }: MirroredTopic): boolean =>
+    history.source({ source, sourceId }).listInheritedEnds(bounds.topics.get(target)?.id)
+      .some((end, partition) => retainsBelow({ topic: target, partition }, end))
 
   return topics.filter((topic) => retainsCopies(topic) || retainsOriginals(topic))
     .map(({ source, target }) => ({ source, target }))

@@ -8,11 +8,8 @@
  * lost records 90 to 99, followed by the new records from 90 on. A group at source offset 95 may have read five of either.
  * `ReadEvidence` has what can show which lost records it has read, and all others count as unread.
  */
-import { DirectionRecord } from "../flow/state/commandRecords.ts"
-import { findReplay, listReplayHistory } from "../flow/state/replays.ts"
+import { findReplay } from "../flow/state/replays.ts"
 import { partitionNameOf } from "../kafka/wire/partitionName.ts"
-import { findTargetId } from "../topics/targetIds.ts"
-import { readIdentities } from "../topics/topicIds.ts"
 import { between, type RangeSet, subtract, union } from "../util/offsetRanges.ts"
 import { findReusedFrom } from "../flow/state/storedGaps.ts"
 import type { ResumeRequest } from "./bounds.ts"
@@ -20,23 +17,23 @@ import { generationOf, targetMapOf } from "./offsetMap.ts"
 import { toTargetRanges } from "./run.ts"
 import type { Runs } from "./runs.ts"
 import { findSourceMap, toSourcePartition, type TranslationSnapshot } from "./snapshot.ts"
+import { listReplayHistory } from "../flow/state/upgrade.ts"
+import { readHistory, type StoredHistory } from "../flow/state/topicHistory.ts"
 
-/** A pass needs them for each offset that it advances. */
-const identitiesOf = new WeakMap<TranslationSnapshot["records"], ReturnType<typeof readIdentities>>()
+/** A pass needs the topics' ids for each offset that it advances. */
+const histories = new WeakMap<TranslationSnapshot["records"], StoredHistory>()
 
 /** The target offset after the records of the source topic's deleted predecessors. 0 if it has none. */
 const findDeletedEnd = ({ map, records, target: bounds }: TranslationSnapshot, request: ResumeRequest): number => {
-  const { partition, target, topic: { source, sourceId } } = request
-  const identities = identitiesOf.get(records) ?? readIdentities(records)
-  identitiesOf.set(records, identities)
+  const { partition, target, topic } = request
+  const history = histories.get(records) ?? readHistory(records)
+  histories.set(records, history)
+  const source = history.source(topic)
   const targetId = bounds.topics.get(target.topic)?.id
-  const ends = [...identities.get(source)?.keys() ?? []]
-    .filter((id) => id !== sourceId && findTargetId(records, target.topic, id) === targetId)
+  const ends = source.listPredecessorsIn(target.topic, targetId)
     .map((id) => targetMapOf(map.sourcePartition(id, partition), target.topic, target.partition)?.runs.targetEnd ?? 0)
   // The map lacks the records that the target had when `reverse` opened the direction.
-  const direction = DirectionRecord.get(records, [source])
-  const hasOriginals = direction?.isOpen === true && direction.topicId !== sourceId && direction.targetId === targetId
-  return Math.max(0, ...ends, hasOriginals ? direction.partitions[partition]?.targetOffset ?? 0 : 0)
+  return Math.max(0, ...ends, source.listInheritedEnds(targetId)[partition] ?? 0)
 }
 
 /** The copies of one generation, whose source log has lost the offsets from `lostFrom` on. */

@@ -16,13 +16,12 @@ import type { Cluster, TopicMetadata } from "../kafka/wire/cluster.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { nowMs } from "../kafka/wire/retry.ts"
 import { wasRecreated } from "../kafka/wire/topicId.ts"
-import { findOpenings, type Opening } from "../flow/state/directions.ts"
+import { findOpenings } from "../flow/state/directions.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import { listCuts } from "../flow/state/cuts.ts"
 import type { FlowRecords } from "../flow/control/otherControlTopics.ts"
-import { StartPositionRecord } from "../flow/state/topicRecords.ts"
 import { readOtherFlows } from "../topics/otherFlows.ts"
-import { listStoredRoutes } from "../topics/targetIds.ts"
+import { listStoredRoutes } from "../flow/state/routes.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { topicIdOf } from "./laneRecords.ts"
 import { ANY_CLUSTER, targetMapOf } from "./offsetMap.ts"
@@ -30,6 +29,8 @@ import { type OffsetsTopic, offsetsTopicName, openOffsetsTopic } from "./offsets
 import type { BlockReader } from "./restoreRuns.ts"
 import type { Runs } from "./runs.ts"
 import { orIfDenied } from "../kafka/wire/denied.ts"
+import type { Opening } from "../flow/state/commandRecords.ts"
+import { indexStartOffsets } from "../flow/state/starts.ts"
 
 /** How often the source is searched for flows that write to it. */
 const SEARCH_INTERVAL_MS = 60_000
@@ -95,9 +96,7 @@ const toOtherFlow = ({ name, records }: FlowRecords) => ({
   name,
   routes: listStoredRoutes(records, ["target", "routed"]),
   /** By source topic id: where auto.offset.reset started each partition. Empty for the earliest offsets. */
-  startOffsets: new Map(
-    StartPositionRecord.list(records).map(([[id], start]) => [id, typeof start === "string" ? [] : start])
-  ),
+  startOffsets: indexStartOffsets(records),
   cutTopics: new Set(listCuts(records).map(({ target }) => target))
 })
 

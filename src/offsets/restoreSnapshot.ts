@@ -7,7 +7,7 @@
  */
 import { Effect } from "effect"
 import { partitionNameOf, type TopicPartition } from "../kafka/wire/partitionName.ts"
-import { replacedBelow } from "../topics/targetIds.ts"
+import { replacedBelow } from "../flow/state/routes.ts"
 import { findRuns, type ResumeRequest } from "./bounds.ts"
 import type { CopyIndex } from "./copyIndex.ts"
 import type { Lookup } from "./lookups.ts"

@@ -5,8 +5,7 @@
 import { Effect } from "effect"
 import type { Cluster } from "../kafka/wire/cluster.ts"
 import { partitionNameOf, type TopicPartition } from "../kafka/wire/partitionName.ts"
-import { replacedBelow } from "../topics/targetIds.ts"
-import { firstOffsetToMirror } from "../topics/topicIds.ts"
+import { replacedBelow } from "../flow/state/routes.ts"
 import { findUnmappedEnd, type KnownBound } from "./bounds.ts"
 import { restoreRuns } from "./restoreRuns.ts"
 import type { Runs } from "./runs.ts"
@@ -21,6 +20,7 @@ import {
 } from "./snapshot.ts"
 import type { IdentifiedPartition } from "../kafka/group/fetch/fetchPartition.ts"
 import { hasNoRecords } from "../kafka/group/fetch/hasNoRecords.ts"
+import { firstOffsetToMirror } from "../flow/state/starts.ts"
 
 /** The most uncovered offset ranges to check per partition. Each costs a request. */
 const MAX_HOLES = 1_000

@@ -10,8 +10,7 @@
  */
 import { between, EMPTY, intersect, type RangeSet, subtract, union } from "../util/offsetRanges.ts"
 import { partitionNameOf, type TopicPartition } from "../kafka/wire/partitionName.ts"
-import { findPassedOver, otherFlowCutKey } from "../flow/state/cuts.ts"
-import { PassedCutRecord } from "../flow/state/commandRecords.ts"
+import { findPassedOver, mayPassOtherFlow } from "../flow/state/cuts.ts"
 import type { BoundName, ResumeRequest } from "./bounds.ts"
 import { listCopies, selectArchived } from "./copyIndex.ts"
 import { startAfter } from "./otherDirection.ts"
@@ -54,7 +53,7 @@ const selectAfterCut = (
   const cut = openCuts.get(topic)
   const back = copiedBack(topic, partition)
   // Unless `reverse` has accounted for them, the records that the other direction has not copied count too.
-  const mayHaveLeft = back?.opening === null && PassedCutRecord.get(records, otherFlowCutKey(topic)) === undefined
+  const mayHaveLeft = back?.opening === null && !mayPassOtherFlow(records, topic)
   const first = Math.min(
     cut === undefined ? Infinity : cut.targetOffsets[partition] ?? 0,
     mayHaveLeft ? back.done[0]?.first ?? 0 : Infinity

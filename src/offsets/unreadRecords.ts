@@ -7,8 +7,7 @@
  */
 import { between, EMPTY, endOf, intersect, type RangeSet, rangeSet, subtract, union } from "../util/offsetRanges.ts"
 import { partitionNameOf } from "../kafka/wire/partitionName.ts"
-import { replacedBelow } from "../topics/targetIds.ts"
-import { firstOffsetToMirror } from "../topics/topicIds.ts"
+import { replacedBelow } from "../flow/state/routes.ts"
 import { findRuns, findTargetStart, findUnmappedEnd, listOriginals, type ResumeRequest } from "./bounds.ts"
 import { listCopies } from "./copyIndex.ts"
 import { toTargetRanges } from "./run.ts"
@@ -21,6 +20,7 @@ import {
   type TranslationSnapshot
 } from "./snapshot.ts"
 import { findOpenings } from "../flow/state/directions.ts"
+import { firstOffsetToMirror } from "../flow/state/starts.ts"
 
 /** The maps of the copies and of the originals. */
 const listRuns = (snapshot: TranslationSnapshot, request: ResumeRequest): ReadonlyArray<Runs> =>

@@ -5,11 +5,12 @@
 import type { SourcePartition } from "../kafka/wire/partitionName.ts"
 import type { LedgerView } from "../txn/ledger/positions.ts"
 import { between, EMPTY, intersect, type RangeSet, rangeSet, subtract } from "../util/offsetRanges.ts"
-import { findReplay, listReplayHistory, replayKey } from "../flow/state/replays.ts"
+import { findReplay, replayKey } from "../flow/state/replays.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import { sourceEndOf } from "../offsets/run.ts"
 import type { Runs } from "../offsets/runs.ts"
 import { readKnownEnds } from "../flow/state/knownEnds.ts"
+import { listReplayHistory } from "../flow/state/upgrade.ts"
 
 /** The offsets of a source partition that were dead-lettered in one generation. */
 export interface DeadLetteredOffsets extends SourcePartition {

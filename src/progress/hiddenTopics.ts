@@ -8,7 +8,7 @@ import type { ControlRecords } from "../flow/control/recordKind.ts"
 import { aboutTopic, type Finding, makeFinding } from "../flow/findings/finding.ts"
 import type { ConnectedFlow } from "../topics/connectedFlow.ts"
 import { makeFileFilter } from "../topics/naming.ts"
-import { listStoredTopics } from "../topics/storedTopics.ts"
+import { listStoredTopics } from "../flow/state/identities.ts"
 
 interface SourceListing {
   /** Every topic that the source has listed. */

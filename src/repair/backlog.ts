@@ -20,7 +20,6 @@ import { type PartitionById, partitionNameOf, type SourcePartition } from "../ka
 import { nowMs } from "../kafka/wire/retry.ts"
 import type { Delivery } from "../mirror/sources/delivery.ts"
 import { isRepair } from "../mirror/sources/fetchHole.ts"
-import { SkipToStartRecord } from "../flow/state/topicRecords.ts"
 import { listSourcePartitions } from "../topics/selectTopics.ts"
 import {
   between,
@@ -47,6 +46,7 @@ import {
   readRedelivered
 } from "../flow/state/repair.ts"
 import { readPeriods } from "../flow/state/periods.ts"
+import { findDiscardedEnd } from "../flow/state/starts.ts"
 
 /** Past every offset. */
 const END_OF_LOG = Number.MAX_SAFE_INTEGER
@@ -213,7 +213,7 @@ export class RepairBacklog {
     // If nothing shows where the flow began, END_OF_LOG leaves repair nothing to do.
     const first = firstOffset(at) ?? checked ?? done[0]?.first ?? END_OF_LOG
     if (replay === null) {
-      return Math.max(checked ?? 0, first, SkipToStartRecord.get(records, [groupId, topicId])?.[partition] ?? 0)
+      return Math.max(checked ?? 0, first, findDiscardedEnd(records, groupId, { topicId, partition }))
     }
     // The offset was stored during this replay, so it applies as it is.
     if (stored?.generations[partition] === replay.generation) return checked ?? first

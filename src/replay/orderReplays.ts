@@ -7,9 +7,8 @@
  */
 import { Effect } from "effect"
 import { offsetModeOf } from "../config/offsetMode.ts"
-import { ReplayRecord } from "../flow/state/commandRecords.ts"
 import { readCommands } from "../flow/state/flowCommands.ts"
-import { findReplay, listReplayHistory } from "../flow/state/replays.ts"
+import { findReplay, selectRequests } from "../flow/state/replays.ts"
 import { orderRecords } from "../flow/commands/sender.ts"
 import { listProcesses } from "../flow/control/otherProcesses.ts"
 import type { ControlRecord, ControlRecords } from "../flow/control/recordKind.ts"
@@ -23,6 +22,7 @@ import { plainError } from "../util/plainError.ts"
 import { findGeneration, planRequest } from "./planRequest.ts"
 import { describeSharedGroup, readMirroredParts, readReplayTarget } from "./replayFacts.ts"
 import { toSourcePartition } from "../offsets/snapshot.ts"
+import { listReplayHistory } from "../flow/state/upgrade.ts"
 
 export interface ReplayOrder {
   readonly topic: MirroredTopic
@@ -107,7 +107,7 @@ export const orderReplays = Effect.fnUntraced(function*(
     (records) =>
       Effect.map(planOrders(connected, orders, records), (planned) => {
         changes = planned
-        return planned.filter(([key]) => ReplayRecord.isKey(key))
+        return selectRequests(planned)
       })
   )
   yield* controlLog.write(changes)

@@ -4,22 +4,21 @@
  * Each replay of a partition is a new generation. Its request stores the source offsets to mirror again (`from` up to `to`), which
  * offsets already have a copy in the target topic, and the replay to which `--cancel` returns.
  */
-import { ReplayRecord, ReplayStartRecord } from "../flow/state/commandRecords.ts"
 import { findOpenings } from "../flow/state/directions.ts"
 import {
   findReplay,
   isClaimed,
   keptBelow,
-  listReplayHistory,
   mirroredBefore,
-  type Replay,
-  replayKey
+  planReplayRequest,
+  type Replay
 } from "../flow/state/replays.ts"
-import type { ControlRecord, ControlRecords } from "../flow/control/recordKind.ts"
+import type { ControlRecords } from "../flow/control/recordKind.ts"
 import type { SourcePartition } from "../kafka/wire/partitionName.ts"
 import { between, endOf, intersect, union } from "../util/offsetRanges.ts"
 import { findReusedFrom } from "../flow/state/storedGaps.ts"
 import type { MirroredPart, ReplayTarget } from "./replayFacts.ts"
+import { listReplayHistory } from "../flow/state/upgrade.ts"
 
 export interface WantedReplay {
   readonly at: SourcePartition
@@ -102,7 +101,7 @@ export const planRequest = (
   const { obsolete, replaced } = planSuccession(records, previous)
   const knowsEveryGeneration = findGeneration(records, at, progress) === (previous?.generation ?? 0)
   const hasHistory = generation > 1 && replaced !== undefined && knowsEveryGeneration
-  const changes: Array<ControlRecord> = [ReplayRecord.make(replayKey(at), {
+  const changes = planReplayRequest(at, {
     generation,
     requested,
     from,
@@ -112,7 +111,6 @@ export const planRequest = (
     ...omitsPartitions ? { omitsPartitions } : {},
     ...hasHistory ? { earlier: listReplayHistory(replaced) } : {},
     ...replaced === undefined ? {} : { replaced }
-  })]
-  if (obsolete !== null) changes.push(ReplayStartRecord.tombstone([...replayKey(at), String(obsolete.generation)]))
+  }, obsolete)
   return { from, to, earlierTargetId, changes }
 }

@@ -12,13 +12,13 @@ import { partitionName, partitionNameOf, type SourcePartition } from "../kafka/w
 import type { ConnectedFlow } from "../topics/connectedFlow.ts"
 import { makeFileFilter } from "../topics/naming.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
-import { findTargetId, replacedBelow } from "../topics/targetIds.ts"
-import { firstOffsetToMirror } from "../topics/topicIds.ts"
+import { findTargetId, replacedBelow } from "../flow/state/routes.ts"
 import { ledgerViewOf, startPosition } from "../txn/ledger/positions.ts"
 import { endOf, type RangeSet, rangeSet } from "../util/offsetRanges.ts"
 import { listTopics } from "../util/plural.ts"
 import { readFlowLedger } from "../txn/ledger/readLedger.ts"
 import { hasNoRecords } from "../kafka/group/fetch/hasNoRecords.ts"
+import { firstOffsetToMirror } from "../flow/state/starts.ts"
 
 const CONCURRENCY = 8
 

@@ -17,7 +17,6 @@ import { observeLag, type ProgressTracker } from "../progress/lag.ts"
 import { watchAndStoreLag } from "../progress/lastKnownEnds.ts"
 import { shareRefresh } from "../topics/sharedRefresh.ts"
 import { listCurrentCuts } from "../flow/state/cuts.ts"
-import { firstOffsetToMirror } from "../topics/topicIds.ts"
 import { TOPIC_REFRESH } from "../topics/flowTopics.ts"
 import type { FlowHandle } from "./flowHandle.ts"
 import { followStoredGaps, makeGapBlocks } from "./gapCheck.ts"
@@ -47,6 +46,7 @@ import { describeForLog, findCause } from "../flow/findings/finding.ts"
 import { makeHiddenTopicCheck, showHiddenTopics } from "./hiddenTopics.ts"
 import { watchIdleness } from "./idleFlow.ts"
 import { rest } from "../util/pace.ts"
+import { firstOffsetToMirror } from "../flow/state/starts.ts"
 
 /** The refresh interval while a target topic could not be created: a quota or a missing ACL may pass. */
 const RETRY_MISSING_MS = 10_000

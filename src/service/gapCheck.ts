@@ -8,10 +8,9 @@ import { isRetriable } from "../kafka/wire/retry.ts"
 import { selectPermitted } from "../flow/state/flowCommands.ts"
 import { RestartRequested } from "../flow/errors.ts"
 import { describeFinding } from "../flow/findings/finding.ts"
-import { ACCEPT_GAP, type StoredGap } from "../flow/state/storedGaps.ts"
+import { ACCEPT_GAP, findLogStarts, type StoredGap } from "../flow/state/storedGaps.ts"
 import { partitionNameOf, type TopicPartition } from "../kafka/wire/partitionName.ts"
 import { pluralize } from "../util/plural.ts"
-import { LogStartsRecord } from "../flow/state/topicRecords.ts"
 import { toDoneLookup } from "../gaps/doneLookup.ts"
 import type { GapStore } from "../gaps/gapPolicy.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
@@ -127,7 +126,7 @@ export const makeGapCheck = Effect.gen(function*() {
     const unchecked = listMirroring().difference(checked)
     // A topic that is paused when it appears needs its log start offsets stored too.
     const isDue = ({ source, sourceId }: MirroredTopic): boolean =>
-      unchecked.has(source) || LogStartsRecord.get(controlLog.cached(), [source, sourceId]) === undefined
+      unchecked.has(source) || findLogStarts(controlLog.cached(), { source, sourceId }) === undefined
     yield* reportGaps(topics.list.filter(isDue))
     checked = checked.union(unchecked).intersection(listMirroring())
   }).pipe(

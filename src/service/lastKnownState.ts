@@ -23,10 +23,11 @@ import { openReadOnlyControlLog } from "../flow/control/controlLog.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import { makeFileFilter } from "../topics/naming.ts"
 import { makeStoppedHeartbeatFilter } from "../topics/stoppedHeartbeats.ts"
-import { listNamedTopics, listStoredTopics } from "../topics/storedTopics.ts"
+import { listNamedTopics } from "../topics/storedTopics.ts"
 import { toFailoverStatus } from "../failover/readiness/verdict.ts"
 import { judgeWhileWaiting, listStoredLags } from "../failover/readiness/waitingVerdict.ts"
 import type { FlowHandle } from "./flowHandle.ts"
+import { listStoredTopics } from "../flow/state/identities.ts"
 
 const POLL_MS = 2_000
 const RECONNECT_MS = 5_000

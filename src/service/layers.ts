@@ -68,12 +68,12 @@ import { hasSelection, listClosedTopics } from "../flow/state/directions.ts"
 import { blockNewTopics } from "../acls/changeBlocks.ts"
 import { protectNewTopics, protectOwnTopics } from "../acls/protectTopics.ts"
 import { planOnlyCopyRecords } from "../differences/onlyCopies.ts"
-import { planSourceChange } from "../topics/sourceCluster.ts"
 import { requireOwnSource } from "./replacedClusters.ts"
 import { planInheritedOffsets } from "../sync/inheritedOffsets.ts"
 import { adoptMovedTopics } from "../start/movedTopics.ts"
 import { planCohort } from "../sync/rebuiltSource.ts"
 import type { ConnectedFlow } from "../topics/connectedFlow.ts"
+import { planSourceChange } from "../flow/state/identities.ts"
 
 const makeFlow = Effect.fnUntraced(function*(config: ResolvedConfig, handle: FlowHandle) {
   const { groupId, groupProtocol, source } = handle.flow

@@ -24,7 +24,6 @@ import { TopicDeleted } from "../kafka/wire/errors.ts"
 import { UNKNOWN_TOPIC_OR_PARTITION } from "../kafka/wire/protocol/errorCodes.ts"
 import { partitionName, partitionNameOf } from "../kafka/wire/partitionName.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
-import { ReplayClaimRecord, ReplayStartRecord } from "../flow/state/commandRecords.ts"
 import { findLedger } from "../start/bypass.ts"
 import { topicIdOf } from "../offsets/laneRecords.ts"
 import type { FlowState } from "../flow/status/flowState.ts"
@@ -32,7 +31,16 @@ import type { Log } from "../util/log.ts"
 import type { ConnectedFlow } from "../topics/connectedFlow.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { makeCancelReplay } from "../flow/findings/commandText.ts"
-import { describeExpired, isClaimed, listReplays, type Replay, replayStartKey } from "../flow/state/replays.ts"
+import {
+  describeExpired,
+  findReplayStart,
+  isClaimed,
+  listReplays,
+  planReplayClaim,
+  planReplayStart,
+  type Replay,
+  replayStartKey
+} from "../flow/state/replays.ts"
 import { orderRecords } from "../flow/commands/sender.ts"
 import { findTopics } from "../kafka/admin/findTopics.ts"
 import type { ProblemOwner } from "../flow/status/problems.ts"
@@ -98,9 +106,7 @@ const claimPending = Effect.fnUntraced(function*({ controlLog, topics }: StartRe
   yield* orderRecords(controlLog, (records) => {
     pending = listPending(records, topics)
     const unclaimed = pending.map(({ replay }) => replay).filter((replay) => !isClaimed(records, replay))
-    return Effect.succeed(
-      unclaimed.map((at) => ReplayClaimRecord.make([at.topicId, String(at.partition)], at.generation))
-    )
+    return Effect.succeed(unclaimed.map(planReplayClaim))
   })
   return pending
 })
@@ -155,7 +161,7 @@ const tryStart = Effect.fnUntraced(function*(options: StartReplaysOptions) {
   if ((yield* moveGroup(options, generations)) === "has-members") return yield* Effect.sleep(POLL_MS)
 
   yield* controlLog.write(pending.map(({ replay, topic }) =>
-    ReplayStartRecord.make(replayStartKey(replay), {
+    planReplayStart(replay, {
       targetId: targets.get(topic.target)?.id ?? "",
       targetOffset: ends.get(partitionName(topic.target, replay.partition)) ?? 0
     })
@@ -203,7 +209,7 @@ export const findNewReplays = (
 ): ReadonlyArray<string> => [
   ...new Set(
     listTopicReplays(records, topics)
-      .filter(({ replay }) => ReplayStartRecord.get(applied, replayStartKey(replay)) === undefined)
+      .filter(({ replay }) => findReplayStart(applied, replay) === undefined)
       .map(({ topic }) => topic.source)
   )
 ]

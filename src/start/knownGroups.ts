@@ -11,25 +11,15 @@ import { pluralize } from "../util/plural.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { rangeSet, size, subtract, union } from "../util/offsetRanges.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
-import { LedgerGroupRecord } from "../flow/control/controlRecords.ts"
 import { listStartOffsets } from "../kafka/admin/listOffsets.ts"
 import { readPassedPartitions, type GroupOptions, type LedgerGroup } from "../repair/groupState.ts"
 import { readLedger } from "../txn/ledger/readLedger.ts"
 import { partitionName } from "../kafka/wire/partitionName.ts"
+import { listLedgerGroups, planFirstLedgerGroup, planLedgerGroup } from "../flow/state/starts.ts"
+import { acceptsGroup } from "../flow/state/upgrade.ts"
 
-/** The groups that the ledger has been used with, according to the control topic. */
-export const listLedgerGroups = (controlRecords: ControlRecords): ReadonlyArray<string> =>
-  LedgerGroupRecord.list(controlRecords).map(([[groupId]]) => groupId)
-
-/** Stores the group of a new ledger in the control topic, and removes the groups stored for an earlier, deleted ledger. */
 export const storeFirstGroup = ({ groupId, controlLog }: LedgerGroup): Effect.Effect<void, WireError> =>
-  Effect.gen(function*() {
-    const others = listLedgerGroups(yield* controlLog.read).filter((other) => other !== groupId)
-    yield* controlLog.write([
-      ...others.map((other) => LedgerGroupRecord.tombstone([other])),
-      LedgerGroupRecord.make([groupId], true)
-    ])
-  })
+  Effect.flatMap(controlLog.read, (records) => controlLog.write(planFirstLedgerGroup(records, groupId)))
 
 /** Counts the offsets that the group has passed and the source still retains, but that are not in the ledger. */
 const countUnrecordedOffsets = Effect.fnUntraced(function*(
@@ -49,10 +39,6 @@ const countUnrecordedOffsets = Effect.fnUntraced(function*(
   }
   return count
 })
-
-/** True if the ledger has been used with this group. A ledger of an older release has no stored group, and accepts any. */
-const isKnown = (known: ReadonlyArray<string>, groupId: string): boolean =>
-  known.length === 0 || known.includes(groupId)
 
 /** Why a non-empty ledger, which has been used with the `known` groups only, cannot be used with this one. Null if it can. */
 const describeUnknownGroup = Effect.fnUntraced(function*(
@@ -80,7 +66,7 @@ export const checkLedgerGroup = Effect.fnUntraced(function*(
   topic: TopicMetadata
 ) {
   const known = listLedgerGroups(options.controlRecords)
-  if (isKnown(known, options.groupId)) return null
+  if (acceptsGroup(known, options.groupId)) return null
   const state = yield* readLedger(options.target, topic)
   const view = state === null ? null : ledgerViewOf(state, options.sourceId)
   // During a bypass period, the group is expected to have progress that is not in the ledger.
@@ -92,9 +78,9 @@ export const checkLedgerGroup = Effect.fnUntraced(function*(
 export const assertGroupKnown = Effect.fnUntraced(function*(options: LedgerGroup) {
   const { controlLog, groupId, ledger } = options
   const known = listLedgerGroups(yield* controlLog.read)
-  if (!isKnown(known, groupId)) {
+  if (!acceptsGroup(known, groupId)) {
     const what = yield* describeUnknownGroup(options, ledger.topic.name, known, readLedgerView(ledger))
     if (what !== null) return yield* new BindingStopped({ binding: "ledger", isPermanent: true, what })
   }
-  if (!known.includes(groupId)) yield* controlLog.write([LedgerGroupRecord.make([groupId], true)])
+  if (!known.includes(groupId)) yield* controlLog.write([planLedgerGroup(groupId)])
 })

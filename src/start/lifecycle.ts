@@ -19,7 +19,6 @@ import { readLedgerView, startPosition } from "../txn/ledger/positions.ts"
 import type { SharedLedger } from "../txn/ledger/sharedLedger.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import type { ControlLog } from "../flow/control/controlLog.ts"
-import { firstOffsetToMirror } from "../topics/topicIds.ts"
 import { listReachableStartOffsets } from "../kafka/admin/listOffsets.ts"
 import type { ProgressMap } from "../kafka/admin/groupProgress.ts"
 import { type MirroredTopic, listSourcePartitions } from "../topics/selectTopics.ts"
@@ -43,6 +42,7 @@ import { RepairBacklog } from "../repair/backlog.ts"
 import { watchLedger } from "./ledgerWatch.ts"
 import { isChecking, planEndOfCheck, planStartOfCheck } from "../flow/state/repair.ts"
 import { repeatAfterRest } from "../util/pace.ts"
+import { firstOffsetToMirror } from "../flow/state/starts.ts"
 
 export interface LedgerLifecycleOptions {
   readonly reportDeleted: NonNullable<Ordering["reportDeleted"]>

@@ -14,22 +14,23 @@ import type { ResolvedFlow } from "../config/types.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { partitionNames } from "../kafka/wire/partitionName.ts"
-import { findOpenings, findUnsharedEnds, type Opening } from "../flow/state/directions.ts"
+import { findOpenings } from "../flow/state/directions.ts"
 import type { FlowClusters } from "../flow/connect.ts"
-import { ConfigBaselineRecord } from "../flow/state/topicRecords.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
-import { DirectionRecord } from "../flow/state/commandRecords.ts"
-import { type ConfigBaseline, type ConfigHistory, swapSides } from "../topics/configBaseline.ts"
+import { type ConfigBaseline, type ConfigHistory, findConfigBaseline, swapSides } from "../topics/configBaseline.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { knownOr } from "../flow/findings/observed.ts"
 import { readOppositeRecords } from "../topics/otherFlows.ts"
 import { CONFIG_APIS, listUnanswered } from "../flow/control/unansweredRequests.ts"
+import { findUnsharedEnds } from "../flow/state/upgrade.ts"
+import type { Opening } from "../flow/state/commandRecords.ts"
+import { readHistory } from "../flow/state/topicHistory.ts"
 
 /** Returns the topic's turn, which is how often it was reversed. That includes a `reverse` that is checking this direction now. */
 export const countTurns = (flow: ResolvedFlow, records: ControlRecords, topic: string): number => {
-  const direction = DirectionRecord.get(records, [topic])
-  const isOpening = direction?.isOpen !== true && flow.opensTopics?.includes(topic) === true
-  return (direction?.turn ?? 0) + Number(isOpening)
+  const { opened, turn } = readHistory(records).topic(topic)
+  const isOpening = opened === undefined && flow.opensTopics?.includes(topic) === true
+  return turn + Number(isOpening)
 }
 
 /**
@@ -46,7 +47,7 @@ export const findEarlierRecords = Effect.fnUntraced(function*(
   const starts = yield* listReachableStartOffsets(target, topics)
   const ends = yield* listReachableHighWatermarks(target, topics)
   return new Set(topics.filter((topic) => {
-    const isOpen = DirectionRecord.get(records, [topic.source])?.isOpen === true
+    const isOpen = readHistory(records).topic(topic.source).opened !== undefined
     // Until `reverse` has opened the direction, all records of the target are earlier. One that it has opened without openings
     // copies the topic from its beginning, or the topic was recreated since, so no partition is checked.
     const openings = isOpen ? findOpenings(records, topic) ?? [] : null
@@ -78,7 +79,7 @@ export const readConfigHistories = Effect.fnUntraced(function*(
     ...topic,
     // Only a topic that keeps its name can be reversed.
     turn: topic.source === topic.target ? countTurns(flow, records, topic.source) : 0,
-    ownBaseline: ConfigBaselineRecord.get(records, [topic.target])
+    ownBaseline: findConfigBaseline(records, topic.target)
   }))
   const reversed = topics.filter(({ turn }) => turn > 0)
   // The opposite direction's control topic is needed only until this direction has stored the baselines of the current turns.
@@ -88,7 +89,7 @@ export const readConfigHistories = Effect.fnUntraced(function*(
   const onlyCopies = yield* findOnlyCopies(target, records, mirrored)
   const unanswered = listUnanswered(records, "target", CONFIG_APIS).flatMap(({ configs }) => configs)
   return new Map(topics.map((topic) => {
-    const oppositeBaseline = ConfigBaselineRecord.get(oppositeRecords ?? new Map(), [topic.target])
+    const oppositeBaseline = findConfigBaseline(oppositeRecords ?? new Map(), topic.target)
     const history: ConfigHistory = {
       turn: topic.turn,
       isReverseFlow: flow.reverses !== undefined,

@@ -10,10 +10,9 @@ import { splitIntoChunks } from "../kafka/admin/chunkRequests.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
 import { UNKNOWN_TOPIC_OR_PARTITION } from "../kafka/wire/protocol/errorCodes.ts"
 import type { WithCommands } from "../flow/commands/follower.ts"
-import { ConfigBaselineRecord } from "../flow/state/topicRecords.ts"
 import type { ControlRecord, ControlRecords } from "../flow/control/recordKind.ts"
 import type { TaskReport } from "../flow/control/tasks.ts"
-import { advanceBaseline, type ConfigHistory } from "../topics/configBaseline.ts"
+import { advanceBaseline, type ConfigHistory, planSyncedConfigs } from "../topics/configBaseline.ts"
 import { type ConfigChange, describeConfigChange } from "../topics/configs.ts"
 import type { Permission } from "../topics/permission.ts"
 import { CLEANUP_POLICY, deletesMore, TOPIC_LIMITS } from "../topics/topicLimits.ts"
@@ -114,7 +113,7 @@ const makeBaselineRecords = (
   if (history === undefined) return []
   const { applied = [], rejected = [] } = Object.groupBy(changes, (one) => rejections.has(one) ? "rejected" : "applied")
   const baseline = advanceBaseline(history, pairs, applied, [...held, ...rejected])
-  return isDeepStrictEqual(baseline, history.baseline) ? [] : [ConfigBaselineRecord.make([topic], baseline)]
+  return isDeepStrictEqual(baseline, history.baseline) ? [] : [planSyncedConfigs(topic, baseline)]
 }
 
 /** Precedes the changes, because nothing shows a config once it is reverted. */

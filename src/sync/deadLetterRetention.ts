@@ -10,7 +10,7 @@ import { type ConfigValues, describeTopicConfigs, valuesOf } from "../kafka/admi
 import { findTopic } from "../kafka/admin/internalTopic.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { type ConfigChange, describeConfigChange } from "../topics/configs.ts"
-import { indexOwnership } from "../topics/ownership.ts"
+import { indexOwnership } from "../flow/state/ownership.ts"
 import { CLEANUP_POLICY, deletesMore } from "../topics/topicLimits.ts"
 import type { ConfigSyncOptions } from "./configSync.ts"
 

@@ -28,19 +28,18 @@ import { isCutIn, listCuts } from "../flow/state/cuts.ts"
 import type { WithCommands } from "../flow/commands/follower.ts"
 import { readCommands } from "../flow/state/flowCommands.ts"
 import type { Naming } from "../topics/naming.ts"
-import { listStoredRoutes } from "../topics/targetIds.ts"
+import { listStoredRoutes } from "../flow/state/routes.ts"
 import { type ControlLog, controlTopicName } from "../flow/control/controlLog.ts"
-import { readUndecided, type TopicIdentity } from "../topics/topicIds.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
-import { SourceTopicRecord } from "../flow/control/controlRecords.ts"
 import type { TaskReport } from "../flow/control/tasks.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { CONSUMER_OFFSETS } from "../kafka/admin/clusterIdentity.ts"
 import { listWriters, type OtherFlows, readOtherFlows } from "../topics/otherFlows.ts"
 import { findOnlyCopies, findTruncatedSince, type SelectIntact } from "../differences/onlyCopies.ts"
 import { makePermission } from "../topics/permission.ts"
-import { indexOwnership } from "../topics/ownership.ts"
+import { indexOwnership } from "../flow/state/ownership.ts"
 import { makeSourceStorage, makeSurvivorTest, type SourceStorage } from "./rebuiltSource.ts"
+import { planSourceDeletion, readUndecided, type TopicIdentity } from "../flow/state/identities.ts"
 
 /** A "survivor" is a topic that existed beside the deleted one, and still has its id. It shows that the cluster was not rebuilt. */
 const NO_SURVIVOR =
@@ -222,11 +221,11 @@ const deleteTargets = Effect.fnUntraced(function*(options: DeletionOptions, gone
     if (failed || options.topics().some(({ source }) => source === topic)) continue
     const hasCopy = (id: string): boolean =>
       routes.some(({ sourceId, target }) => sourceId === id && gone.existing.has(target) && !deleted.has(target))
-    yield* options.controlLog.write([...ids].map(([id, { suffix }]) =>
-      hasCopy(id)
-        ? SourceTopicRecord.make([topic, id], { suffix, cluster: options.sourceId, isKept: true })
-        : SourceTopicRecord.tombstone([topic, id])
-    ))
+    yield* options.controlLog.write(
+      [...ids].map(([id, { suffix }]) =>
+        planSourceDeletion({ source: topic, sourceId: id }, hasCopy(id) ? { suffix, cluster: options.sourceId } : null)
+      )
+    )
   }
   return { changed: deleted.size, problems, notes }
 })

@@ -17,14 +17,14 @@ import { nowMs } from "../kafka/wire/retry.ts"
 import { isTopicId } from "../kafka/wire/topicId.ts"
 import type { FlowClusters } from "../flow/connect.ts"
 import type { OffsetMap } from "../offsets/offsetMap.ts"
-import { readCommands } from "../flow/state/flowCommands.ts"
-import { listFinishedCommands } from "../flow/commands/sender.ts"
 import type { ControlLog } from "../flow/control/controlLog.ts"
-import { SourceTopicRecord } from "../flow/control/controlRecords.ts"
 import { type ControlRecords, listDefinedKinds, type TopicSubject } from "../flow/control/recordKind.ts"
-import * as Topics from "../flow/state/topicRecords.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
-import { listStoredRoutes } from "../topics/targetIds.ts"
+import { listStoredRoutes, listTargetPeriods } from "../flow/state/routes.ts"
+import { listFinishedCommands } from "../flow/state/confirmations.ts"
+import { listTracedTopics } from "../flow/state/identities.ts"
+import { listExamined } from "../flow/state/ownership.ts"
+import { readHistory, type SourceHistory } from "../flow/state/topicHistory.ts"
 
 /** A record must be unneeded at every check for this long, because a broker's metadata can be out of date. */
 const EXPIRY_MS = 3_600_000
@@ -52,34 +52,30 @@ const listFormerTopics = (
   map: OffsetMap
 ): ReadonlyArray<FormerTopic> => {
   const mirrored = new Set(topics().map(({ source }) => source))
-  // Deletion sync may have removed the first kind.
-  const stored = [SourceTopicRecord, Topics.TargetNamesRecord, Topics.LogStartsRecord]
-    .flatMap((kind) => kind.list(records).map(([key]) => key))
-    .filter(([source]) => !mirrored.has(source))
+  const stored = listTracedTopics(records).filter(({ source }) => !mirrored.has(source))
   if (stored.length === 0) return []
-  const { may } = readCommands(records)
+  const history = readHistory(records)
   const routes = Map.groupBy(listStoredRoutes(records, ["target", "routed"]), ({ sourceId }) => sourceId)
   const mapped = new Set([...map.sources, ...map.superseded].map(({ topicId }) => topicId))
-  const isNeeded = ([source, id]: readonly [string, string]): boolean => {
-    const identity = SourceTopicRecord.get(records, [source, id])
-    return !isTopicId(id) || mapped.has(id) || (identity !== undefined && identity.cluster !== clusters.sourceId)
-  }
-  const listTargets = ([source, id]: readonly [string, string]) =>
-    [...Topics.TargetNamesRecord.get(records, [source, id]) ?? [], ...routes.get(id) ?? []].map(({ target }) => target)
-  return [...Map.groupBy(stored, ([source]) => source)].flatMap(([source, keys]) => {
-    if (!may("deletion", source) || startOf(flow, source) !== "earliest" || keys.some(isNeeded)) return []
-    const targets = keys.flatMap(listTargets)
-    return targets.length === 0 ? [] : [{ source, ids: keys.map(([, id]) => id), targets }]
+  const isNeeded = ({ id, identity }: SourceHistory): boolean =>
+    !isTopicId(id) || mapped.has(id) || (identity !== undefined && identity.cluster !== clusters.sourceId)
+  const listTargets = ({ id, periods }: SourceHistory) =>
+    [...periods ?? [], ...routes.get(id) ?? []].map(({ target }) => target)
+  const { may } = history.commands
+  return [...Map.groupBy(stored.map((one) => history.source(one)), ({ name }) => name)].flatMap(([source, all]) => {
+    if (!may("deletion", source) || startOf(flow, source) !== "earliest" || all.some(isNeeded)) return []
+    const targets = all.flatMap(listTargets)
+    return targets.length === 0 ? [] : [{ source, ids: all.map(({ id }) => id), targets }]
   })
 }
 
 /** The target topics that the flow has left out from the start. It has stored no source topic for them. */
 const listExaminedTargets = ({ topics }: ExpiryOptions, records: ControlRecords): ReadonlyArray<FormerTopic> => {
-  const names = Topics.TargetNamesRecord.list(records).flatMap(([, history]) => history)
+  const names = listTargetPeriods(records).flatMap(({ periods }) => periods)
   const used = new Set(
     [...topics(), ...names, ...listStoredRoutes(records, ["target", "routed"])].map(({ target }) => target)
   )
-  return Topics.OwnershipRecord.list(records).flatMap(([[target], { use }]) =>
+  return listExamined(records).flatMap(({ name: target, use }) =>
     use === "owned" || used.has(target) ? [] : [{ source: null, ids: [], targets: [target] }]
   )
 }

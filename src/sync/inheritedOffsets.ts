@@ -3,16 +3,16 @@
  * the earlier copies only approximately, so a group that the earlier flow has synced would otherwise seem to be ahead on the target.
  */
 import { Effect } from "effect"
-import { SourceTopicRecord } from "../flow/control/controlRecords.ts"
 import type { ControlRecord } from "../flow/control/recordKind.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { isTopicId } from "../kafka/wire/topicId.ts"
 import type { ConnectedFlow } from "../topics/connectedFlow.ts"
 import { listWriters, readOtherFlows } from "../topics/otherFlows.ts"
-import type { TargetRef } from "../topics/ownership.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { sum } from "../util/sum.ts"
 import { planSynced, readStoredGroups } from "../flow/state/groups.ts"
+import type { TargetRef } from "../flow/state/topicRecords.ts"
+import { readHistory } from "../flow/state/topicHistory.ts"
 
 /** Changes nothing, and sends no request unless a topic is new to the flow and its target topic exists. */
 export const planInheritedOffsets = Effect.fnUntraced(function*(
@@ -23,7 +23,8 @@ export const planInheritedOffsets = Effect.fnUntraced(function*(
   if (!flow.offsets.map || flow.reverses !== undefined) return []
   const added = topics.flatMap(({ source, sourceId, target }) => {
     const copy = onTarget.get(target)
-    const isNew = isTopicId(sourceId) && SourceTopicRecord.get(controlLog.cached(), [source, sourceId]) === undefined
+    const isNew = isTopicId(sourceId) &&
+      readHistory(controlLog.cached()).source({ source, sourceId }).identity === undefined
     return isNew && copy !== undefined ? [{ copy, sourceId }] : []
   })
   if (added.length === 0) return []

@@ -19,9 +19,9 @@ import type { ControlRecords } from "../flow/control/recordKind.ts"
 import type { SourceGroup } from "./selectGroups.ts"
 import { leaderGroupId } from "../flow/control/leader.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
-import { listLedgerGroups } from "../start/knownGroups.ts"
 import { readOtherFlows } from "../topics/otherFlows.ts"
-import { listStoredRoutes } from "../topics/targetIds.ts"
+import { listStoredRoutes } from "../flow/state/routes.ts"
+import { listLedgerGroups } from "../flow/state/starts.ts"
 
 /**
  * The ids of onceover's own groups on the flow's source, including those of other configured flows with the same

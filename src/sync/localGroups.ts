@@ -10,8 +10,7 @@
  * (`findFirstCopy`). Nor is one that an earlier mirror may have synced.
  */
 import { Effect } from "effect"
-import { DirectionRecord, PromotedRecord } from "../flow/state/commandRecords.ts"
-import { type Cut, listCuts } from "../flow/state/cuts.ts"
+import { type Cut, listPastCuts } from "../flow/state/cuts.ts"
 import { readCommands } from "../flow/state/flowCommands.ts"
 import type { ControlRecord, ControlRecords } from "../flow/control/recordKind.ts"
 import { type GroupPosition, NOT_STARTED, type Positions } from "../kafka/admin/groupOffsets.ts"
@@ -28,6 +27,7 @@ import type { SyncedOffsets } from "./syncedOffsets.ts"
 import type { PlannedOffset } from "./translateGroup.ts"
 import { readEarlierMirror } from "../flow/state/earlierMirror.ts"
 import { planLocalVerdict, readStoredGroups } from "../flow/state/groups.ts"
+import { readHistory } from "../flow/state/topicHistory.ts"
 
 export interface ComparedGroup extends PendingGroup {
   /** The group's offsets on the target, in all topics. */
@@ -58,7 +58,7 @@ const findFirstCopy = (snapshot: TranslationSnapshot, request: ResumeRequest, cu
   const { records } = snapshot
   const { partition, topicId } = toTargetPartition(snapshot, request.target)
   const from = cut?.topicId === request.topic.sourceId ? cut.sourceOffsets[request.partition] ?? 0 : 0
-  const opening = DirectionRecord.get(records, [request.topic.source])
+  const opening = readHistory(records).topic(request.topic.source).direction
   const ifCurrent = (id = "", offset = 0): number => wasRecreated(id, topicId) ? 0 : offset
   return Math.max(
     findRuns(snapshot, request)?.from(from)?.offset ?? Infinity,
@@ -83,8 +83,7 @@ const passesOnlyDeleted = (snapshot: TranslationSnapshot, request: ResumeRequest
 const makeJudge = ({ isCommitting, snapshot, synced }: LocalGroupContext, records: ControlRecords) => {
   const { hasMoved, may } = readCommands(records)
   // The cut of a topic that is still promoted does not count, so that a verdict also holds during the promotion.
-  const pastCuts = listCuts(records).filter(({ topic, version }) => version !== PromotedRecord.get(records, [topic]))
-  const lastCuts = new Map(pastCuts.map((cut) => [cut.target, cut]))
+  const lastCuts = new Map(listPastCuts(records).map((cut) => [cut.target, cut]))
   const isSynced = (group: string, at: GroupPosition): boolean =>
     !isByConsumer(snapshot, at) && synced.findSource(group, at, at.offset) !== null
 

@@ -18,12 +18,12 @@ import { partitionNameOf, type TopicPartition } from "../kafka/wire/partitionNam
 import { findSourceStart, toSourcePartition } from "../offsets/snapshot.ts"
 import { controlTopicName } from "../flow/control/controlLog.ts"
 import type { ControlTask } from "../flow/control/tasks.ts"
-import { firstOffsetToMirror } from "../topics/topicIds.ts"
 import { mayMirrorTopic, mayWriteTo, writesRenamedCopy } from "../topics/topology.ts"
 import { commitGroup } from "./groupCommit.ts"
 import { GROUP_CONCURRENCY } from "./groupPositions.ts"
 import { translateGroupsBack, type TranslatingFlow } from "./groupsBack.ts"
 import { groupFilter, KEPT_GROUP_PREFIX } from "./selectGroups.ts"
+import { firstOffsetToMirror } from "../flow/state/starts.ts"
 
 /** A group's offset in an original topic. */
 export interface OriginOffset extends TopicPartition {

@@ -15,9 +15,9 @@ import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { CONSUMER_OFFSETS } from "../kafka/admin/clusterIdentity.ts"
 import { metadata } from "../kafka/wire/messages/metadata.ts"
 import { TOPIC_AUTHORIZATION_FAILED } from "../kafka/wire/protocol/errorCodes.ts"
-import { SourceTopicRecord } from "../flow/control/controlRecords.ts"
-import { readIdentities } from "../topics/topicIds.ts"
 import { OnePart, Text } from "../flow/control/fields.ts"
+import { hasIdentities, readIdentities } from "../flow/state/identities.ts"
+import { readHistory } from "../flow/state/topicHistory.ts"
 
 /** [source cluster id]: the id that its topic `__consumer_offsets` had when the flow first saw it. */
 export const SourceStorageRecord = defineKind("source-storage", OnePart, Text, withFlow("cluster"))
@@ -75,8 +75,8 @@ export const planCohort = (
 ): ReadonlyArray<ControlRecord> => {
   const topics = selected.filter(({ sourceId }) => isTopicId(sourceId))
   const [first] = topics
-  const known = topics.find(({ source, sourceId }) => SourceTopicRecord.get(records, [source, sourceId]) !== undefined)
-  if (first === undefined || !records.keys().some(SourceTopicRecord.isKey)) return []
+  const known = topics.find((topic) => readHistory(records).source(topic).identity !== undefined)
+  if (first === undefined || !hasIdentities(records)) return []
   const cohort = known === undefined ? first.sourceId : findCohort(records, known.sourceId)
   return topics.filter(({ sourceId }) => findCohort(records, sourceId) !== cohort)
     .map(({ sourceId }) => TopicCohortRecord.make([sourceId], cohort))

@@ -24,13 +24,10 @@ import { hasSelection, makeDirectionFilter } from "../flow/state/directions.ts"
 import type { FlowClusters } from "../flow/connect.ts"
 import { controlTopicName } from "../flow/control/controlLog.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
-import { DirectionRecord, PromotedRecord } from "../flow/state/commandRecords.ts"
-import { OwnTopicsRecord } from "../flow/state/topicRecords.ts"
-import { SourceTopicRecord } from "../flow/control/controlRecords.ts"
 import { checkHasHadRecords, type HasHadRecords } from "../kafka/admin/hasHadRecords.ts"
 import { isHeartbeatTopic } from "./naming.ts"
 import { listSourcePartitions, type MirroredTopic } from "./selectTopics.ts"
-import { listStoredRoutes } from "./targetIds.ts"
+import { listStoredRoutes } from "../flow/state/routes.ts"
 import type { WithheldReason, WithheldTopic } from "./withheldTopics.ts"
 import { listReachableLastStableOffsets, listReachableStartOffsets } from "../kafka/admin/listOffsets.ts"
 import { readRange } from "../kafka/group/fetch/rangeReader.ts"
@@ -41,6 +38,9 @@ import { knownOr } from "../flow/findings/observed.ts"
 import { type OtherFlows, readNeighbors, readOppositeRecords, toOtherFlows } from "./otherFlows.ts"
 import { toClusterAddress } from "../flow/findings/adminCommand.ts"
 import type { ConnectedFlow } from "./connectedFlow.ts"
+import { readIdentities } from "../flow/state/identities.ts"
+import { readHistory } from "../flow/state/topicHistory.ts"
+import { findOwnTopics } from "../flow/state/upgrade.ts"
 
 type BothRecords = Readonly<Record<"oppositeRecords" | "records", ControlRecords>>
 
@@ -110,8 +110,8 @@ export const indexWriters = ({ routes }: OtherFlows): ReadonlyMap<string, string
 /** The flows that `reverse` has turned toward the primary's topics in `partners`, from a third cluster. They write as applications do. */
 const listPreviousHops = ({ flows }: OtherFlows, partners: ReadonlyMap<string, string>): ReadonlySet<string> => {
   const feedsPartner = (records: ControlRecords): boolean =>
-    DirectionRecord.list(records).some(([, { isOpen, targetId, topicId }]) =>
-      isOpen && partners.has(targetId) && partners.get(targetId) !== topicId
+    readHistory(records).openDirections.values().some(({ targetId, topicId }) =>
+      partners.has(targetId) && partners.get(targetId) !== topicId
     )
   return new Set(flows.filter(({ records }) => feedsPartner(records)).map(({ name }) => name))
 }
@@ -127,9 +127,7 @@ export const makeAdoptionRule = (
 ) => {
   const writers = indexWriters(otherFlows)
   const [unread] = otherFlows.unread
-  const ownNames = flow.reverses === undefined ? [] : OwnTopicsRecord.get(oppositeRecords, [])
-  // Null: an earlier release has promoted the flow without storing them, so any topic may be one.
-  const own = ownNames === undefined ? null : new Set(ownNames)
+  const own = flow.reverses === undefined ? new Set<string>() : findOwnTopics(oppositeRecords)
   /** By the id of a topic on the primary: the topic on the standby that it was mirrored to or from. */
   const partners = new Map([
     ...listStoredRoutes(records).map(({ sourceId, targetId }) => [sourceId, targetId] as const),
@@ -171,10 +169,10 @@ export const isApplicationTopic = (flow: ResolvedFlow, topic: string): boolean =
 /** Returns a test for the topics that the opposite direction has, or that an unfinished `reverse` is handing over. */
 const makeOppositeFilter = (flow: ResolvedFlow, records: ControlRecords, oppositeRecords: ControlRecords) => {
   const isOpen = makeDirectionFilter(oppositeOf(flow), oppositeRecords)
-  const stored = new Set(SourceTopicRecord.list(oppositeRecords).map(([[topic]]) => topic))
+  const stored = readIdentities(oppositeRecords)
   return (topic: string): boolean => {
-    if (DirectionRecord.get(records, [topic]) !== undefined) return true
-    const direction = DirectionRecord.get(oppositeRecords, [topic])
+    if (readHistory(records).topic(topic).wasReversed) return true
+    const { direction } = readHistory(oppositeRecords).topic(topic)
     return direction === undefined ? stored.has(topic) && isOpen(topic) : direction.isDropped !== true
   }
 }
@@ -208,7 +206,7 @@ const readAdoptionFacts = Effect.fnUntraced(function*(
 
 /** Whether the clients of any topic use this direction's source. */
 const isInUse = (flow: ResolvedFlow, records: ControlRecords): boolean =>
-  hasSelection(flow, records) || DirectionRecord.list(records).some(([, { isOpen }]) => isOpen)
+  hasSelection(flow, records) || readHistory(records).openDirections.size > 0
 
 /**
  * For the file's flow while it is reversed: the topics that only its source has. The reverse flow lists the other cluster, and so
@@ -219,7 +217,7 @@ const readStandbyTopics = Effect.fnUntraced(function*(
   records: ControlRecords,
   candidates: ReadonlyArray<MirroredTopic>
 ): Effect.fn.Return<Adoption, WireError> {
-  const unreversed = candidates.filter(({ source }) => DirectionRecord.get(records, [source]) === undefined)
+  const unreversed = candidates.filter(({ source }) => !readHistory(records).topic(source).wasReversed)
   if (unreversed.length === 0) return NO_ADOPTION
   const onPrimary = yield* findTopics(target, unreversed.map((topic) => topic.target))
   const absent = unreversed.filter((topic) => !onPrimary.has(topic.target))
@@ -242,7 +240,7 @@ export const readAdoption = Effect.fnUntraced(function*(
   const oppositeRecords = knownOr(opposite, new Map<string, string>())
   const isOpposite = makeOppositeFilter(flow, records, oppositeRecords)
   const unmirrored = candidates
-    .filter(({ source }) => !isOpposite(source) || PromotedRecord.get(oppositeRecords, [source]) !== undefined)
+    .filter(({ source }) => !isOpposite(source) || readHistory(oppositeRecords).topic(source).promotedAt !== undefined)
   const facts = yield* readAdoptionFacts(flow, clusters, { records, oppositeRecords }, unmirrored)
   const rule = makeAdoptionRule(facts)
   const ruleAfterDeletion = makeAdoptionRule({ ...facts, onStandby: new Map() })

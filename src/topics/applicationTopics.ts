@@ -7,7 +7,6 @@
  */
 import { Effect } from "effect"
 import { compilePatterns } from "../config/pattern.ts"
-import { ApplicationTopicRecord } from "../flow/control/controlRecords.ts"
 import type { ControlRecord } from "../flow/control/recordKind.ts"
 import { describeTopicConfigs, valuesOf } from "../kafka/admin/describeConfigs.ts"
 import type { Cluster, TopicMetadata } from "../kafka/wire/cluster.ts"
@@ -21,7 +20,7 @@ import {
   listApplicationTopics,
   recallApplicationTopics
 } from "./naming.ts"
-import { readIdentities } from "./topicIds.ts"
+import { planRecognition, readIdentities } from "../flow/state/identities.ts"
 
 type Lookup = Pick<ConnectedFlow, "clusters" | "controlLog" | "flow" | "naming">
 
@@ -63,6 +62,5 @@ export const recognizeApplicationTopics = Effect.fnUntraced(function*(
     learnApplicationTopics(flow, [...listWith("other"), ...yield* selectUncompacted(source, listWith("empty"))])
   }
   const known = listApplicationTopics(flow)
-  return all.filter(({ name }) => known.has(name) && ApplicationTopicRecord.get(controlLog.cached(), [name]) !== true)
-    .map(({ name }) => ApplicationTopicRecord.make([name], true))
+  return planRecognition(controlLog.cached(), all.map(({ name }) => name).filter((name) => known.has(name)))
 })

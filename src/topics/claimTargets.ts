@@ -1,5 +1,5 @@
 /**
- * Applies the rules of ownership.ts to a flow's topics: for the topic refresh, for a lane that needs a topic, and for commands.
+ * Applies the rules of flow/state/ownership.ts to a flow's topics: for the topic refresh, for a lane that needs a topic, and for commands.
  * Changes nothing. The caller stores `records` before the flow changes any of these topics.
  *
  * A "claim" is the result for one route: who uses its target topic, and so whether the flow may write there. `claimTargets` takes
@@ -13,7 +13,6 @@
 import { Effect, Result } from "effect"
 import type { ControlRecord, ControlRecords } from "../flow/control/recordKind.ts"
 import { listOtherRoutes, listTargetNames } from "../mirror/transforms/routed.ts"
-import { OnlyCopyRecord, OwnershipRecord } from "../flow/state/topicRecords.ts"
 import {
   type Examination,
   type ExamineOptions,
@@ -23,16 +22,18 @@ import {
 } from "./examineTargets.ts"
 import {
   applyConsent,
+  hasUseChanged,
   indexOwnership,
   INHERITED_CAUSE,
   isWritable,
   makePromotedTargetFilter,
+  omitClaims,
   OWNED,
   type Ownership,
-  type TargetRef
-} from "./ownership.ts"
+  planClaim,
+  planOnlyCopy
+} from "../flow/state/ownership.ts"
 import type { MirroredTopic, TopicProblem } from "./selectTopics.ts"
-import { PassedOverRecord } from "../flow/state/commandRecords.ts"
 import { checkHasHadRecords } from "../kafka/admin/hasHadRecords.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
 import { findTopics } from "../kafka/admin/findTopics.ts"
@@ -42,7 +43,9 @@ import { readRunningSettings } from "../flow/control/otherProcesses.ts"
 import { fetchOffsetsOfGroups, type GroupPosition } from "../kafka/admin/groupOffsets.ts"
 import { listAllGroups } from "../kafka/admin/groups.ts"
 import { planMissedPromotions, readLastingPromotions, readLaterPromotions } from "./laterPromotions.ts"
-import { findTargetId } from "./targetIds.ts"
+import { findTargetId } from "../flow/state/routes.ts"
+import type { TargetRef } from "../flow/state/topicRecords.ts"
+import { planPassOver } from "../flow/state/cuts.ts"
 
 /** A source topic whose target topic someone else uses. */
 export interface ForeignTopic {
@@ -154,7 +157,7 @@ const passOverCopies = Effect.fnUntraced(function*({ clusters }: ExamineOptions,
   const counts = toPartitionCounts(yield* findTopics(clusters.target, targets.map(({ name }) => name)))
   const ends = yield* listHighWatermarks(clusters.target, toTopicLogs(counts))
   return targets.map(({ id, name }) =>
-    PassedOverRecord.make([name, id], partitionNames(name, counts.get(name) ?? 0).map((at) => ends.get(at) ?? 0))
+    planPassOver({ name, id }, partitionNames(name, counts.get(name) ?? 0).map((at) => ends.get(at) ?? 0))
   )
 })
 
@@ -193,26 +196,21 @@ export type RouteClaim =
 
 /** Decides whose a target topic is, and what the flow must store about it. Pure. */
 export const decideClaim = (flow: ExamineOptions["flow"], stored: ControlRecords, facts: RouteFacts): RouteClaim => {
-  const { isPromoted, known, laterPromotion, outcome, target: { id, name } } = facts
-  const toRecord = (ownership: Ownership) => OwnershipRecord.make([name], { ...ownership, id })
+  const { isPromoted, known, laterPromotion, outcome, target } = facts
   if (isPromoted) return { kind: "decided", ownership: { use: "promoted", by: flow.name }, records: [] }
   if (laterPromotion !== undefined) {
-    return { kind: "decided", ownership: laterPromotion, records: [toRecord(laterPromotion)] }
+    return { kind: "decided", ownership: laterPromotion, records: [planClaim(target, laterPromotion)] }
   }
   if (outcome !== undefined && Result.isFailure(outcome)) {
     const reason =
-      `it could not be determined whether others use ${name} on "${flow.target}": ${outcome.failure.message}`
+      `it could not be determined whether others use ${target.name} on "${flow.target}": ${outcome.failure.message}`
     return { kind: "undecided", reason }
   }
   const { onlyCopyEnds: ends, ...found }: Examination = outcome?.success ?? { ownership: known ?? { use: "records" } }
   const ownership = applyConsent(flow, found.ownership)
-  const earlier = OwnershipRecord.get(stored, [name])
-  // After `resume --pass-over`, the record still shows that others have used the topic (differences/onlyCopies.ts).
-  const isGiven = earlier?.id === id && PassedOverRecord.get(stored, [name, id]) !== undefined
-  const hasChanged = earlier !== undefined && earlier.use !== ownership.use && !isGiven
   const records = [
-    ...ends === undefined ? [] : [OnlyCopyRecord.make([name], { id, causes: [INHERITED_CAUSE], ends })],
-    ...outcome !== undefined || hasChanged ? [toRecord(ownership)] : []
+    ...ends === undefined ? [] : [planOnlyCopy(target, [INHERITED_CAUSE], ends)],
+    ...outcome !== undefined || hasUseChanged(stored, target, ownership) ? [planClaim(target, ownership)] : []
   ]
   const consent = ownership === found.ownership ? {} : { despite: found.ownership }
   return { ...found, ...consent, kind: "decided", ownership, records }
@@ -326,11 +324,10 @@ export const withdrawClaims = (claims: TargetClaims, problems: ReadonlyArray<Top
   if (problems.length === 0) return claims
   const sources = new Set(problems.map(({ topic }) => topic))
   const targets = claims.writable.filter(({ source }) => sources.has(source)).flatMap(listTargetNames)
-  const keys = new Set(targets.map((target) => OwnershipRecord.tombstone([target])[0]))
   return {
     ...claims,
     writable: claims.writable.filter(({ source }) => !sources.has(source)),
     appended: claims.appended.filter(({ topic }) => !sources.has(topic.source)),
-    records: claims.records.filter(([key]) => !keys.has(key))
+    records: omitClaims(claims.records, targets)
   }
 }

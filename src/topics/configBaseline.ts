@@ -9,17 +9,43 @@
  * To stay small, `baseline.configs` omits a config for which both clusters had the same default. If such a config deletes records,
  * `baseline.defaults` has that default. An entry of null means that the earlier values are unknown.
  */
+import { Schema } from "effect"
 import { MIN_ISR, UNCLEAN_ELECTION } from "../kafka/admin/createTopics.ts"
 import type { ConfigValues, DescribedConfig } from "../kafka/admin/describeConfigs.ts"
-import type { ConfigBaselineRecord } from "../flow/state/topicRecords.ts"
 import { type ConfigChange, isOverride } from "./configs.ts"
 import { CLEANUP_POLICY, deletesMore, isStricter, TOPIC_LIMITS } from "./topicLimits.ts"
+import { type ControlRecord, type ControlRecords, defineKind, withTopic } from "../flow/control/recordKind.ts"
+import { json, OnePart, Text } from "../flow/control/fields.ts"
+
+const StoredConfig = Schema.Struct({ value: Schema.NullOr(Text), isOverride: Schema.Boolean })
+
+/**
+ * [target topic]: its configs on both clusters after the last sync of this `turn`. A config is absent if
+ * both had the same default, and null if its values are unknown. `defaults` has those defaults for the configs that delete records,
+ * unless an earlier release has stored the record.
+ */
+export const ConfigBaselineRecord = defineKind(
+  "config-baseline",
+  OnePart,
+  json(Schema.Struct({
+    turn: Schema.Number,
+    configs: Schema.Record(Text, Schema.NullOr(Schema.Struct({ source: StoredConfig, target: StoredConfig }))),
+    defaults: Schema.optionalKey(Schema.Record(Text, Schema.NullOr(Text)))
+  })),
+  withTopic("target topic", 0)
+)
 
 export type ConfigBaseline = NonNullable<ReturnType<typeof ConfigBaselineRecord.get>>
 
 /** One config on both clusters. */
 export type ConfigPair = NonNullable<ConfigBaseline["configs"][string]>
 type ConfigState = ConfigPair["source"]
+
+export const findConfigBaseline = (records: ControlRecords, target: string): ConfigBaseline | undefined =>
+  ConfigBaselineRecord.get(records, [target])
+
+export const planSyncedConfigs = (target: string, baseline: ConfigBaseline): ControlRecord =>
+  ConfigBaselineRecord.make([target], baseline)
 
 export interface ConfigHistory {
   /** How often the topic was reversed. */

@@ -1,5 +1,5 @@
 /**
- * Determines whose a target topic is, when the flow sees it for the first time and has no proof that it is its own (ownership.ts).
+ * Determines whose a target topic is, when the flow sees it for the first time and has no proof that it is its own (flow/state/ownership.ts).
  * The rules below apply in their order, and the first with a result decides. Changes nothing.
  *
  * | rule             | finds that                                             | usual `use`                |
@@ -21,22 +21,20 @@
  */
 import { Effect, type Result, type Scope } from "effect"
 import { offsetModeOf } from "../config/offsetMode.ts"
-import { DirectionRecord } from "../flow/state/commandRecords.ts"
-import { SourceTopicRecord } from "../flow/control/controlRecords.ts"
 import { isDenied } from "../kafka/wire/denied.ts"
 import { OperationFailed, type WireError } from "../kafka/wire/errors.ts"
 import { isTopicId, wasRecreated } from "../kafka/wire/topicId.ts"
 import { sum } from "../util/sum.ts"
-import { OnlyCopyRecord } from "../flow/state/topicRecords.ts"
 import { SEARCH_CONCURRENCY } from "./copies.ts"
 import { isHeartbeatTopic } from "./naming.ts"
-import { OWNED, type Ownership } from "./ownership.ts"
+import { OWNED, type Ownership } from "../flow/state/ownership.ts"
 import { checkMovedKeys, type CopySample, NO_SAMPLE, sampleCopies } from "./sampleCopies.ts"
 import type { MirroredTopic } from "./selectTopics.ts"
 import { type ExaminingFlow, listKnownTopics, readTargetEvidence, type TargetEvidence } from "./targetEvidence.ts"
 import { loopsBack } from "./topology.ts"
 import { failIfUnavailable, findUnavailable, listWriters, type OtherRoute } from "./otherFlows.ts"
 import { controlTopicName } from "../flow/control/controlLog.ts"
+import { readHistory } from "../flow/state/topicHistory.ts"
 
 /** A source topic, and one of its target topics that exists. */
 export interface ExistingRoute extends MirroredTopic {
@@ -142,7 +140,7 @@ const findPredecessor: Rule = Effect.fnUntraced(function*(one) {
   )
   // If the other flow has stored that the topic is an only copy, this flow must protect those records too.
   const [onlyCopy] = (yield* evidence.writers).flows.filter(({ name }) => same.some((other) => other.flow === name))
-    .flatMap(({ records }) => OnlyCopyRecord.get(records, [route.target]) ?? [])
+    .flatMap(({ records }) => readHistory(records).targetName(route.target).onlyCopy ?? [])
     .filter(({ id }) => !wasRecreated(id, route.targetId))
     .sort((a, b) => sum(b.ends) - sum(a.ends))
   const inherited = onlyCopy && { onlyCopyEnds: onlyCopy.ends }
@@ -228,11 +226,12 @@ const isSourceStandby = Effect.fnUntraced(function*(one: Case) {
   const feeders = yield* evidence.feeders
   const writers = listWriters(feeders, { name: route.source, id: route.sourceId })
   for (const { records } of feeders.flows) {
-    const direction = DirectionRecord.get(records, [route.target])
-    if (direction?.isOpen !== true || direction.targetId !== route.sourceId) continue
+    const history = readHistory(records)
+    const direction = history.topic(route.target).opened
+    if (direction === undefined || direction.targetId !== route.sourceId) continue
     const hasFailedBack = writers.some(({ isPromoted, sourceId }) => isPromoted && sourceId === direction.topicId)
     if (hasFailedBack) continue
-    const primaryId = SourceTopicRecord.get(records, [route.target, direction.topicId])?.cluster
+    const primaryId = history.source({ source: route.target, sourceId: direction.topicId }).identity?.cluster
     if (primaryId === clusters.targetId || (yield* hasProgress(one))) return true
   }
   return false

@@ -20,14 +20,12 @@ import {
   nameBeforeRouting,
   type RoutedTopic
 } from "../mirror/transforms/routed.ts"
-import { NamedRouteRecord } from "../flow/state/topicRecords.ts"
 import { sourcesByTarget } from "./destinations.ts"
-import { readIdentities, migrateZeroIdRecords } from "./topicIds.ts"
 import type { MirroredTopic, TopicProblem } from "./selectTopics.ts"
 import type { RefreshTopicsOptions, TopicSelection } from "./refreshTopics.ts"
 import { claimTopics, makeCreationHooks, resolveTopics, refreshTopics, type RefreshResult } from "./refreshTopics.ts"
 import { makeConfigRules, type ConfigRules } from "./configs.ts"
-import { compareTargetIds, hasStoredId, toTopicRoute } from "./targetIds.ts"
+import { compareTargetIds, hasStoredId, migrateZeroIdRecords, planChosenRoute } from "../flow/state/routes.ts"
 import { makeTargetTopics, type TargetTopics } from "./targetTopics.ts"
 import type { Log } from "../util/log.ts"
 import type { FlowState } from "../flow/status/flowState.ts"
@@ -39,6 +37,8 @@ import { NOT_LOGGED, type ProblemOwner } from "../flow/status/problems.ts"
 import { describeExamined, describeLeftOut } from "./foreignTopics.ts"
 import type { ForeignTopic } from "./claimTargets.ts"
 import { suitsUse } from "./permission.ts"
+import { readIdentities } from "../flow/state/identities.ts"
+import { toTopicRoute } from "./storedTopics.ts"
 
 /** Indexes mirrored topics by source and target name. It is queried for each delivery, and per partition for the lag. */
 class TopicIndex {
@@ -235,9 +235,9 @@ export class FlowTopics {
   storeRoute(target: string, source: string): Effect.Effect<void, WireError> {
     const { controlLog } = this.#options
     const topic = this.#all.bySource.get(source)
-    const isKnown = topic === undefined || listTargetNames(topic).includes(target) ||
-      NamedRouteRecord.get(controlLog.cached(), [target, source]) === true
-    return isKnown ? Effect.void : controlLog.write([NamedRouteRecord.make([target, source], true)])
+    if (topic === undefined || listTargetNames(topic).includes(target)) return Effect.void
+    const changes = planChosenRoute(controlLog.cached(), source, target)
+    return changes.length === 0 ? Effect.void : controlLog.write(changes)
   }
 
   #sourcesOf(target: string): ReadonlyArray<string> {

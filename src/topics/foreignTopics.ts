@@ -1,4 +1,4 @@
-/** Describes the target topics that a flow does not own (ownership.ts). No remedy deletes one that has more than copies. Pure. */
+/** Describes the target topics that a flow does not own (flow/state/ownership.ts). No remedy deletes one that has more than copies. Pure. */
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
 import { makeAdminCommand, makeGroupCommand, toClusterAddress } from "../flow/findings/adminCommand.ts"
 import { makeCommand } from "../flow/findings/commandText.ts"
@@ -6,7 +6,7 @@ import { aboutFlow, aboutTopic, type Finding, makeFinding, NEXT_STEP, type Remed
 import { inOrder } from "../flow/findings/remedy.ts"
 import { listTopics } from "../util/plural.ts"
 import type { ForeignTopic, TargetClaims } from "./claimTargets.ts"
-import { holdsCopies } from "./ownership.ts"
+import { holdsCopies } from "../flow/state/ownership.ts"
 import { PROVENANCE_HEADER } from "./provenanceHeader.ts"
 import type { TopicProblem } from "./selectTopics.ts"
 

@@ -6,10 +6,11 @@ import { Effect } from "effect"
 import { isCutIn, listCuts } from "../flow/state/cuts.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
-import { OwnershipRecord } from "../flow/state/topicRecords.ts"
 import { listWriters, type OtherFlows, readOtherFlows } from "./otherFlows.ts"
-import { indexOwnership, isLaterPromotion, type Ownership, type TargetRef } from "./ownership.ts"
-import { findTargetId, listStoredRoutes } from "./targetIds.ts"
+import { indexOwnership, isLaterPromotion, type Ownership, planClaim } from "../flow/state/ownership.ts"
+import { findTargetId, listStoredRoutes } from "../flow/state/routes.ts"
+import type { TargetRef } from "../flow/state/topicRecords.ts"
+import { readHistory } from "../flow/state/topicHistory.ts"
 
 export interface OwnedRoute {
   readonly sourceId: string
@@ -65,7 +66,7 @@ export const planMissedPromotions = Effect.fnUntraced(function*(
   const promotions = yield* readLaterPromotions(cluster, flow, records, former)
   return former.flatMap(({ target, targetId: id }) => {
     const promotion = promotions.get(target)
-    return promotion === undefined ? [] : [OwnershipRecord.make([target], { ...promotion, id })]
+    return promotion === undefined ? [] : [planClaim({ name: target, id }, promotion)]
   })
 })
 
@@ -80,11 +81,11 @@ export const readLastingPromotions = Effect.fnUntraced(function*(
   routes: ReadonlyArray<Omit<OwnedRoute, "targetId">>
 ) {
   const promotions = new Map<string, Ownership>()
-  const findOwnership = indexOwnership(records)
+  const history = readHistory(records)
   const lost = routes.flatMap(({ sourceId, target: name }) => {
-    const stored = OwnershipRecord.get(records, [name])
+    const stored = history.targetName(name).examined
     if (stored === undefined || findTargetId(records, name, sourceId) === undefined) return []
-    const earlier = findOwnership({ name, id: stored.id })
+    const earlier = history.target({ name, id: stored.id }).ownership
     return earlier?.use === "promoted" && earlier.by !== undefined ? [{ ...earlier, name, by: earlier.by }] : []
   })
   if (lost.length === 0) return promotions

@@ -1,5 +1,5 @@
 /**
- * The target topics whose configs and ACLs a flow manages: those that it owns (ownership.ts).
+ * The target topics whose configs and ACLs a flow manages: those that it owns (flow/state/ownership.ts).
  *
  * Two kinds are managed only if the flow created them. One is a topic that other flows mirror back to the source
  * (topology.ts): otherwise a copy's short retention could delete records of the original. The other is a topic that a

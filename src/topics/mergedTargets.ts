@@ -11,12 +11,13 @@ import type { Cluster } from "../kafka/wire/cluster.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { isTopicId, wasRecreated } from "../kafka/wire/topicId.ts"
 import { isRerouted } from "../mirror/transforms/routed.ts"
-import { MergedTopicRecord, NamedRouteRecord } from "../flow/state/topicRecords.ts"
 import { type OtherRoute, readOtherFlows } from "./otherFlows.ts"
-import { indexOwnership, type TargetRef } from "./ownership.ts"
+import { indexOwnership, planMergedTarget } from "../flow/state/ownership.ts"
 import type { MirroredTopic } from "./selectTopics.ts"
-import { listStoredRoutes } from "./targetIds.ts"
-import { readIdentities } from "./topicIds.ts"
+import { listChosenRoutes, listStoredRoutes } from "../flow/state/routes.ts"
+import type { TargetRef } from "../flow/state/topicRecords.ts"
+import { readIdentities } from "../flow/state/identities.ts"
+import { readHistory } from "../flow/state/topicHistory.ts"
 
 /** "managed": the flow also syncs the topic's other configs. "joined": it only raises the limits. */
 export type MergedRole = "managed" | "joined"
@@ -68,10 +69,11 @@ export const findMergedTargets = Effect.fnUntraced(function*(
       !isPromoted && !(isTopicId(sourceId) && byTarget.get(name)?.some((route) => route.sourceId === sourceId))
     ) ?? []
   const departed = Map.groupBy(listDeparted(records, managed), ({ name }) => name)
-  const named = new Set(NamedRouteRecord.list(records).map(([[name]]) => name))
+  const named = new Set(listChosenRoutes(records).map((route) => route.target))
+  const history = readHistory(records)
   const owners = [records, ...otherFlows.flows.map((other) => other.records)].map(indexOwnership)
   const candidates = byTarget.keys().filter((name) =>
-    named.has(name) || departed.has(name) || MergedTopicRecord.get(records, [name]) !== undefined ||
+    named.has(name) || departed.has(name) || history.targetName(name).mergedId !== undefined ||
     listWriters(name).length > 0
   )
   const managedNames = new Set(managed.map((route) => route.target))
@@ -81,16 +83,16 @@ export const findMergedTargets = Effect.fnUntraced(function*(
     const { id, name } = topic
     const isCurrent = (earlier: string | undefined): boolean => earlier !== undefined && !wasRecreated(earlier, id)
     const isManaged = managedNames.has(name)
-    const isStored = isCurrent(MergedTopicRecord.get(records, [name]))
+    const isStored = isCurrent(history.targetName(name).mergedId)
     // The flow that has owned the topic may be retired.
     const isJoinable = isManaged ||
-      otherFlows.flows.some((other) => isCurrent(MergedTopicRecord.get(other.records, [name])))
+      otherFlows.flows.some((other) => isCurrent(readHistory(other.records).targetName(name).mergedId))
     const hasWriter = listWriters(name).some((writer) =>
       isCurrent(writer.targetId) && (isJoinable || isOwnedBy(writer, topic, byTarget.get(name) ?? []))
     )
     const hasDeparted = departed.get(name)?.some((earlier) => isCurrent(earlier.id)) === true
     const isNamed = named.has(name) && (isManaged || owners.some((find) => find(topic)?.isCreated === true))
-    if (hasWriter && !isStored) found.push(MergedTopicRecord.make([name], id))
+    if (hasWriter && !isStored) found.push(planMergedTarget(topic))
     if (hasWriter || isStored || hasDeparted || isNamed) roles.set(name, isManaged ? "managed" : "joined")
   }
   return { roles, records: found }

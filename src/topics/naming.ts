@@ -9,11 +9,10 @@
 import { compilePatterns } from "../config/pattern.ts"
 import { isSameNode } from "../config/sameCluster.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
-import { DirectionRecord } from "../flow/state/commandRecords.ts"
 import type { FlowClusters } from "../flow/connect.ts"
-import { ApplicationTopicRecord } from "../flow/control/controlRecords.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import { applyRouting, listTargetNames } from "../mirror/transforms/routed.ts"
+import { listRecognizedTopics } from "../flow/state/identities.ts"
 
 export interface NamingRules {
   readonly sourceAlias: string
@@ -99,7 +98,7 @@ export const learnApplicationTopics = (flow: ResolvedFlow, topics: ReadonlyArray
 
 /** Learns those that the direction has stored, or that `reverse` has given to it or taken from it. */
 export const recallApplicationTopics = (flow: ResolvedFlow, records: ControlRecords): void => {
-  const stored = [...ApplicationTopicRecord.list(records), ...DirectionRecord.list(records)].map(([[topic]]) => topic)
+  const stored = listRecognizedTopics(records)
   learnApplicationTopics(flow, stored.filter((topic) => isHeartbeatTopic(flow, topic) && !flow.topicMapping.has(topic)))
 }
 

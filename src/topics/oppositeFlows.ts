@@ -10,27 +10,41 @@
  *
  * `findLoopWith` has the rules.
  */
-import { Effect, Option, Result } from "effect"
+import { Effect, Option, Result, Schema } from "effect"
 import { startOf } from "../config/flowStart.ts"
 import { offsetModeOf } from "../config/offsetMode.ts"
 import { compilePatterns, parsePattern } from "../config/pattern.ts"
 import { oppositeOf } from "../config/reverseFlow.ts"
 import type { ResolvedFlow } from "../config/types.ts"
-import { findEarlierPauses, readCommands } from "../flow/state/flowCommands.ts"
+import { readCommands } from "../flow/state/flowCommands.ts"
 import { flowOfControlTopic } from "../flow/control/controlLog.ts"
 import { readRunningSettings } from "../flow/control/otherProcesses.ts"
-import type { ControlRecord, ControlRecords } from "../flow/control/recordKind.ts"
+import { type ControlRecord, type ControlRecords, defineKind, withFlow } from "../flow/control/recordKind.ts"
 import { readList, SOURCE_CLUSTER_ID, type SharedSettings } from "../flow/control/sharedSettings.ts"
 import { findTopics } from "../kafka/admin/findTopics.ts"
 import { isTopicId } from "../kafka/wire/topicId.ts"
 import type { ConnectedFlow } from "./connectedFlow.ts"
-import { FlowProfileRecord } from "../flow/state/topicRecords.ts"
 import type { MirroredTopic, TopicProblem } from "./selectTopics.ts"
-import { listEverStoredTopics } from "./storedTopics.ts"
-import { findTargetId, listStoredRoutes } from "./targetIds.ts"
+import { findTargetId, listStoredRoutes } from "../flow/state/routes.ts"
+import { json, Text } from "../flow/control/fields.ts"
 import { readControlTopic, type UnreadFlow } from "../flow/control/otherControlTopics.ts"
-import { indexOwnership } from "./ownership.ts"
 import { isSameCluster, mayBeSameCluster } from "../config/sameCluster.ts"
+import { indexOwnership } from "../flow/state/ownership.ts"
+import { findEarlierPauses } from "../flow/state/upgrade.ts"
+import { listEverStoredTopics } from "../flow/state/identities.ts"
+
+/** []: what a flow in the opposite direction must know of this one to find a loop, even while this one is stopped. */
+export const FlowProfileRecord = defineKind(
+  "profile",
+  Schema.Tuple([]),
+  json(Schema.Struct({
+    passesOnCopies: Schema.Boolean,
+    keepsNames: Schema.Boolean,
+    topics: Schema.Array(Text),
+    topicsExclude: Schema.Array(Text)
+  })),
+  withFlow("flow")
+)
 
 type SearchingFlow = Pick<ConnectedFlow, "clusters" | "config" | "controlLog" | "flow">
 type FlowProfile = NonNullable<ReturnType<typeof FlowProfileRecord.get>>

@@ -10,10 +10,9 @@ import { Effect, Result } from "effect"
 import { oppositeOf } from "../config/reverseFlow.ts"
 import type { ResolvedFlow } from "../config/types.ts"
 import { listOpenCuts } from "../flow/state/cuts.ts"
-import { findEarlierPauses, readCommands } from "../flow/state/flowCommands.ts"
+import { readCommands } from "../flow/state/flowCommands.ts"
 import { toTopicState } from "../flow/state/topicStates.ts"
 import type { FlowClusters } from "../flow/connect.ts"
-import { LedgerGroupRecord } from "../flow/control/controlRecords.ts"
 import {
   type ControlTopics,
   type FlowRecords,
@@ -27,9 +26,12 @@ import { type Observed, toKnown, toUnknown } from "../flow/findings/observed.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
 import { OperationFailed, type WireError } from "../kafka/wire/errors.ts"
 import { isTopicId, wasRecreated } from "../kafka/wire/topicId.ts"
-import { indexOwnership, type Ownership, type TargetRef } from "./ownership.ts"
-import { listEverStoredTopics } from "./storedTopics.ts"
-import { listStoredRoutes } from "./targetIds.ts"
+import { indexOwnership, type Ownership } from "../flow/state/ownership.ts"
+import { listStoredRoutes } from "../flow/state/routes.ts"
+import { findEarlierPauses } from "../flow/state/upgrade.ts"
+import type { TargetRef } from "../flow/state/topicRecords.ts"
+import { listEverStoredTopics } from "../flow/state/identities.ts"
+import { listLedgerGroups } from "../flow/state/starts.ts"
 
 /** Another flow's route from a source topic to a target topic, including those that a transform chooses. */
 export interface OtherRoute {
@@ -60,7 +62,7 @@ const listRoutes = ({ name, records }: FlowRecords): ReadonlyArray<OtherRoute> =
   const cut = new Set(listOpenCuts(records).map(({ topicId }) => topicId))
   const common = {
     flow: name,
-    groupId: LedgerGroupRecord.list(records).at(-1)?.[0][0],
+    groupId: listLedgerGroups(records).at(-1),
     findOwnership: indexOwnership(records)
   }
   return listStoredRoutes(records, ["target", "routed"]).map((route) => ({

@@ -1,6 +1,6 @@
 /**
  * Decides whether a flow may do something to a target topic. Three things must agree: the topic's state (flow/state/topicStates.ts),
- * who uses the target topic (ownership.ts), and that the proof is about the topic that has the name now. Pure.
+ * who uses the target topic (flow/state/ownership.ts), and that the proof is about the topic that has the name now. Pure.
  *
  * The lanes and the checks of the source need only the state, and use `FlowCommands.may`: they get no topic that the flow may not
  * append to.
@@ -9,9 +9,9 @@ import { type FlowCommands, readCommands } from "../flow/state/flowCommands.ts"
 import type { TargetUse, TopicAction } from "../flow/state/topicStates.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import { wasRecreated } from "../kafka/wire/topicId.ts"
-import { OwnershipRecord } from "../flow/state/topicRecords.ts"
-import { indexOwnership } from "./ownership.ts"
-import { findTargetId, listStoredRoutes } from "./targetIds.ts"
+import { indexOwnership } from "../flow/state/ownership.ts"
+import { findTargetId, listStoredRoutes } from "../flow/state/routes.ts"
+import { readHistory } from "../flow/state/topicHistory.ts"
 
 /**
  * - management: treat the topic as the flow's own in any state, as the commands do that hand it to its clients and take it back.
@@ -86,7 +86,7 @@ export const makePermission = (
     if (!suitsState(commands, action, source)) return false
     if (targetId === undefined || !suitsUse(action, route)) return false
     // A command's routes come from the control topic and have no `use`.
-    const storedId = () => action === "management" ? OwnershipRecord.get(records, [name])?.id : undefined
+    const storedId = () => action === "management" ? readHistory(records).targetName(name).examined?.id : undefined
     const id = targetId === LAST_REFRESH ? storedId() : targetId
     // The caller relies on the last refresh, whose `use` has passed above.
     if (id === undefined) return true

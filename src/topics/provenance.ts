@@ -9,8 +9,7 @@
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
 import { SET_CLUSTER_ID } from "../kafka/admin/clusterIdentity.ts"
 import type { ConnectedFlow } from "./connectedFlow.ts"
-import { TargetRecreatedRecord } from "../flow/state/topicRecords.ts"
-import { findTargetId } from "./targetIds.ts"
+import { findLostCopies, findTargetId } from "../flow/state/routes.ts"
 import type { MirroredTopic } from "./selectTopics.ts"
 import { loopsBack } from "./topology.ts"
 import { type TransformChain, EMPTY_CHAIN, LOOPING, RecordBlocked } from "../mirror/transforms/chain.ts"
@@ -104,7 +103,7 @@ export const mayBeRecreated = (
   targetId: string
 ): boolean =>
   loopsBack(config, flow, source) ||
-  TargetRecreatedRecord.get(controlLog.cached(), [target, sourceId]) !== undefined ||
+  findLostCopies(controlLog.cached(), { target, sourceId }) !== undefined ||
   (findTargetId(controlLog.cached(), target, sourceId) ?? targetId) !== targetId
 
 /**

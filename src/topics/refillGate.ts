@@ -14,7 +14,7 @@ import { listUnpredictable, type RoutedTopic } from "../mirror/transforms/routed
 import type { ConnectedFlow } from "./connectedFlow.ts"
 import type { FlowTopics } from "./flowTopics.ts"
 import type { MirroredTopic } from "./selectTopics.ts"
-import { findTargetId } from "./targetIds.ts"
+import { findTargetId } from "../flow/state/routes.ts"
 import { wasRecreated } from "../kafka/wire/topicId.ts"
 
 /** A replay writes to every topic that gets the source topic's records, and would duplicate them in the others. */

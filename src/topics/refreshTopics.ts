@@ -4,7 +4,7 @@
  *
  * Guarantees
  * - A source topic is identified by its id, so a recreated topic never inherits the state of the deleted one.
- * - A target topic that exists is changed only as its ownership permits, which is stored first (ownership.ts).
+ * - A target topic that exists is changed only as its ownership permits, which is stored first (flow/state/ownership.ts).
  * - An id's target topic is stored in the control topic before any of its records is mirrored.
  *
  * `refreshTopics` is the entry point. `resolveTopics` only reads: it selects the topics, and "claims" their target topics, which
@@ -13,13 +13,6 @@
  */
 import { findTopicStart } from "../config/flowStart.ts"
 import type { ControlRecords, ControlRecord } from "../flow/control/recordKind.ts"
-import {
-  CreatedTopicRecord,
-  LogStartsRecord,
-  RemoteTopicRecord,
-  SkipToStartRecord,
-  StartPositionRecord
-} from "../flow/state/topicRecords.ts"
 import { Effect } from "effect"
 import type { Cluster, TopicMetadata } from "../kafka/wire/cluster.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
@@ -31,15 +24,13 @@ import type { ConnectedFlow } from "./connectedFlow.ts"
 import { resolveStartOffsets } from "./startOffsets.ts"
 import { partitionNames } from "../kafka/wire/partitionName.ts"
 import { isRetriable } from "../kafka/wire/retry.ts"
-import { type Identities, readIdentities, type TargetResolution, resolveTargetTopic } from "./topicIds.ts"
+import { type TargetResolution, resolveTargetTopic } from "./topicIds.ts"
 import { mergeConfigs, type ConfigRules, configsAtCreation } from "./configs.ts"
 import { type CreationHooks, ensureTopics } from "../kafka/admin/createTopics.ts"
 import { type MirroredTopic, selectTopics, type TopicProblem } from "./selectTopics.ts"
 import { hasSelectionMoved, makeDirectionFilter } from "../flow/state/directions.ts"
-import { DirectionRecord } from "../flow/state/commandRecords.ts"
 import { readAdoption } from "./adoption.ts"
 import { lookUpOrigins, planOriginRecords } from "./topicOrigins.ts"
-import { planSourceCluster } from "./sourceCluster.ts"
 import type { WithheldTopic } from "./withheldTopics.ts"
 import { claimTargets, type ForeignTopic, type TargetClaims, withdrawClaims } from "./claimTargets.ts"
 import { findTopics } from "../kafka/admin/findTopics.ts"
@@ -53,6 +44,11 @@ import { makeStoppedHeartbeatFilter } from "./stoppedHeartbeats.ts"
 import { findUnmirroredHeartbeats } from "./unmirroredHeartbeats.ts"
 import { findUnstartedTopics } from "./unstartedTopics.ts"
 import { LAST_REFRESH, makePermission } from "./permission.ts"
+import { type Identities, planRemoteTopic, planSourceCluster, readIdentities } from "../flow/state/identities.ts"
+import { planCreatedTarget } from "../flow/state/ownership.ts"
+import { planSkipToStart, planTopicStart } from "../flow/state/starts.ts"
+import { findLogStarts, planAccountedStarts } from "../flow/state/storedGaps.ts"
+import { readHistory } from "../flow/state/topicHistory.ts"
 
 interface Lookup extends Omit<ConnectedFlow, "chain"> {
   /** False for every refresh but the one at start-up. */
@@ -127,7 +123,7 @@ const loadIdentities = (
   const known = controlLog.cached()
   const identities = readIdentities(known)
   const isUnrecorded = ({ id, internal, name }: TopicMetadata): boolean => {
-    const isRemote = RemoteTopicRecord.get(known, [name]) === true && !naming.maps(name)
+    const isRemote = readHistory(known).topic(name).isRemote && !naming.maps(name)
     if (internal || isRemote || identities.get(name)?.has(id) === true) return false
     const verdict = naming.verdict(name)
     return verdict.mirrored || verdict.origin !== undefined
@@ -194,7 +190,7 @@ const makeStartRecords = Effect.fnUntraced(function*(
   const mustSkip = !isFirst && flow.groupProtocol.value === "share"
   const of = (kind: TargetResolution["kind"]) =>
     found.flatMap(({ resolution, topic }) => resolution.kind === kind ? [topic] : [])
-  const readStored = ({ sourceId }: MirroredTopic) => StartPositionRecord.get(controlLog.cached(), [sourceId])
+  const readStored = (topic: MirroredTopic) => readHistory(controlLog.cached()).source(topic).start
   const deferred = unclaimed.filter(({ resolution }) => resolution.kind === "new").map(({ topic }) => topic)
   const isUnseen = (topic: MirroredTopic): boolean => readStored(topic) === undefined
   const unseen = [...of("new"), ...deferred].filter(isUnseen)
@@ -209,15 +205,15 @@ const makeStartRecords = Effect.fnUntraced(function*(
   const planSkip = (topic: MirroredTopic): ReadonlyArray<ControlRecord> => {
     const start = readStored(topic) ?? resolveStart(topic)
     if (!mustSkip || typeof start === "string") return []
-    return [SkipToStartRecord.make([flow.groupId, topic.sourceId], start.map((offset) => offset ?? 0))]
+    return [planSkipToStart(flow.groupId, topic.sourceId, start.map((offset) => offset ?? 0))]
   }
   return [
-    ...unseen.map((topic) => StartPositionRecord.make([topic.sourceId], resolveStart(topic))),
+    ...unseen.map((topic) => planTopicStart(topic.sourceId, resolveStart(topic))),
     ...of("new").flatMap(planSkip),
-    ...of("recreated").flatMap(({ source: name, sourceId }) => [
-      StartPositionRecord.make([sourceId], "earliest"),
+    ...of("recreated").flatMap((topic) => [
+      planTopicStart(topic.sourceId, "earliest"),
       // `promote` may have stored that it has reported a gap.
-      LogStartsRecord.make([name, sourceId], LogStartsRecord.get(controlLog.cached(), [name, sourceId]) ?? [])
+      planAccountedStarts(topic, findLogStarts(controlLog.cached(), topic) ?? [])
     ])
   ]
 })
@@ -267,18 +263,13 @@ export const resolveTopics = Effect.fnUntraced(function*(options: Lookup) {
   const { clusters: { source, target }, flow, naming } = options
   const all = yield* source.retrying(source.allTopics)
   const [records, identities] = yield* loadIdentities(options, all)
+  const history = readHistory(records)
   const applicationRecords = yield* recognizeApplicationTopics(options, all)
-  const named = yield* selectTopics(
-    target,
-    all,
-    naming,
-    identities,
-    (topic) => RemoteTopicRecord.get(records, [topic]) === true
-  )
+  const named = yield* selectTopics(target, all, naming, identities, (topic) => history.topic(topic).isRemote)
   const isNew = ({ source, sourceId }: MirroredTopic): boolean => identities.get(source)?.has(sourceId) !== true
   const isOpen = makeDirectionFilter(flow, records)
   const isUnknown = ({ source: name }: MirroredTopic): boolean =>
-    !identities.has(name) && DirectionRecord.get(records, [name]) === undefined && !flow.opensTopics?.includes(name)
+    !identities.has(name) && !history.topic(name).wasReversed && !flow.opensTopics?.includes(name)
   const unstarted = yield* findUnstartedTopics(options, named.topics, isUnknown)
   const unmirrored = [...yield* findUnmirroredHeartbeats(flow, source, named.topics, isUnknown), ...unstarted]
   const unwanted = new Set(unmirrored.map(({ topic }) => topic))
@@ -384,7 +375,7 @@ const storeSelection = Effect.fnUntraced(function*(
   const hasState = ready.length + controlLog.cached().size > 0
   yield* controlLog.write([
     ...applicationRecords,
-    ...selected.remote.map((topic) => RemoteTopicRecord.make([topic], true)),
+    ...selected.remote.map(planRemoteTopic),
     // First, so that a process that reads a topic's identity also knows its ownership and its start.
     ...claims.records,
     ...yield* makeStartRecords(options, ready, unclaimed),
@@ -468,8 +459,7 @@ export const makeCreationHooks = (
   onRejected: CreationHooks["onRejected"]
 ): CreationHooks => ({
   onRejected,
-  onCreated: (topics) =>
-    Effect.ignore(controlLog.write(topics.map(({ id, name }) => CreatedTopicRecord.make([name], id)))),
+  onCreated: (topics) => Effect.ignore(controlLog.write(topics.map(planCreatedTarget))),
   configsOf: Effect.fnUntraced(function*(targets, defaults) {
     const described = yield* describeTopicConfigs(source, targets.flatMap(sourcesOf))
     return new Map(targets.map((target) => {

@@ -16,7 +16,7 @@ export interface MirroredTopic extends RoutedTopic {
   readonly source: string
   readonly sourceId: string
   readonly partitions: number
-  /** Present if the flow does not own the target topic (ownership.ts). */
+  /** Present if the flow does not own the target topic (flow/state/ownership.ts). */
   readonly use?: TargetUse
 }
 
@@ -27,7 +27,7 @@ export interface TopicProblem {
 
 const REMOTE = "it was a copy from the target when this flow first saw it; name it in topic.mapping to mirror it anyway"
 
-/** The topics that the flow has stored, by name and id (topicIds.ts). */
+/** The topics that the flow has stored, by name and id (flow/state/identities.ts). */
 type StoredSuffixes = ReadonlyMap<string, ReadonlyMap<string, { readonly suffix: string }>>
 
 /** The topics that the flow writes, or has written, within one cluster. Copying them too would never end. */

@@ -12,7 +12,7 @@ import { nowMs } from "../kafka/wire/retry.ts"
 import { CurrentPace } from "../util/pace.ts"
 import type { ConnectedFlow } from "./connectedFlow.ts"
 import { digestRecentTopics, digestTopics } from "./recentListings.ts"
-import { listStoredRoutes } from "./targetIds.ts"
+import { listStoredRoutes } from "../flow/state/routes.ts"
 
 /** The leader may be frozen, or have other topics in its file. A refresh also checks what no listing shows, such as loops. */
 const MAX_SKIPPED_MS = 60_000

@@ -3,7 +3,7 @@
  * in a hub that aggregates several clusters. A flow cannot translate a consumer's offset in the other flows' records.
  *
  * Matching names are not enough, since the other source may have no such topic. Each flow writes a control record for a
- * target topic before its first record (targetIds.ts). So check this after all other reads from the target: a flow that has
+ * target topic before its first record (flow/state/routes.ts). So check this after all other reads from the target: a flow that has
  * no control record by then writes only at later offsets.
  *
  * Flows of other configuration files are not detected. A disabled flow counts: it may have run before, or run in
@@ -17,7 +17,7 @@ import type { Cluster, TopicMetadata } from "../kafka/wire/cluster.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { nowMs } from "../kafka/wire/retry.ts"
 import { wasRecreated } from "../kafka/wire/topicId.ts"
-import { listStoredRoutes } from "./targetIds.ts"
+import { listStoredRoutes } from "../flow/state/routes.ts"
 import { mayWriteTo, namesSourceOf } from "./topology.ts"
 import { readControlTopic } from "../flow/control/otherControlTopics.ts"
 import { failIfUnavailable } from "./otherFlows.ts"

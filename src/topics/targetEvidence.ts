@@ -16,12 +16,11 @@ import { flowTopicName, ledgerTopicName } from "../txn/ledger/ledgerTopic.ts"
 import { coversRetainedRecords, readFlowLedger } from "../txn/ledger/readLedger.ts"
 import type { ConnectedFlow } from "./connectedFlow.ts"
 import { listSourcePartitions, type MirroredTopic } from "./selectTopics.ts"
-import { listEverStoredTopics } from "./storedTopics.ts"
 import { readOtherFlows } from "./otherFlows.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
-import { DirectionRecord } from "../flow/state/commandRecords.ts"
-import { SourceTopicRecord } from "../flow/control/controlRecords.ts"
 import { isTopicId } from "../kafka/wire/topicId.ts"
+import { listEverStoredTopics } from "../flow/state/identities.ts"
+import { readHistory } from "../flow/state/topicHistory.ts"
 
 export type ExaminingFlow = Pick<ConnectedFlow, "clusters" | "config" | "controlLog" | "flow">
 
@@ -79,10 +78,11 @@ export const listKnownTopics = (records: ControlRecords): ReadonlySet<string> | 
 
 /** The topics that a flow which has run before takes up for the first time. `reverse` decides where its own topics start. */
 export const selectAddedTopics = (records: ControlRecords, topics: ReadonlyArray<MirroredTopic>) => {
-  const unstored = topics.filter(({ source, sourceId }) =>
-    isTopicId(sourceId) && SourceTopicRecord.get(records, [source, sourceId]) === undefined &&
-    DirectionRecord.get(records, [source]) === undefined
-  )
+  const history = readHistory(records)
+  const unstored = topics.filter((topic) => {
+    const { identity, wasReversed } = history.source(topic)
+    return isTopicId(topic.sourceId) && identity === undefined && !wasReversed
+  })
   const known = unstored.length === 0 ? null : listKnownTopics(records)
   return known === null ? [] : unstored.filter(({ source }) => !known.has(source))
 }

@@ -1,91 +1,8 @@
-/**
- * Maps source topics to target topics by topic id, so that a recreated topic counts as a different topic. Pure
- * functions over the control records (flow/control/controlLog.ts).
- *
- * Each id gets a control record when it is first seen. A name has several ids once its topic was recreated. An id's target topic is
- * the name from naming.ts plus the record's suffix ("" or ".2"). The record also holds the source cluster's id: if the
- * alias later points to another cluster, topics that are absent there must not count as deleted.
- */
+/** Maps source topics to target topics by topic id, so that a recreated topic counts as a different topic. Pure. */
 import type { ControlSettings } from "../config/controlSettings.ts"
 import { ZERO_UUID } from "../kafka/wire/protocol/schema.ts"
-import { isTopicId } from "../kafka/wire/topicId.ts"
-import { findReplay } from "../flow/state/replays.ts"
-import type { ControlRecords, ControlRecord, RecordKind } from "../flow/control/recordKind.ts"
-import {
-  RoutedTargetIdRecord,
-  StartPositionRecord,
-  TargetIdRecord,
-  TargetNamesRecord,
-  TargetRecreatedRecord
-} from "../flow/state/topicRecords.ts"
-import { SourceTopicRecord } from "../flow/control/controlRecords.ts"
-import type { MirroredTopic } from "./selectTopics.ts"
-
-/**
- * The first offset of a partition that the flow must mirror, if the log still has it. Null if unknown. `offsetReset`
- * applies if no start offset is stored: an older release first saw the topic, or the brokers have no topic ids. A replay
- * replaces both.
- */
-export const firstOffsetToMirror = (
-  records: ControlRecords,
-  offsetReset: string,
-  { partition, topic = "", topicId }: { readonly topic?: string; readonly topicId: string; readonly partition: number }
-): number | null => {
-  const replay = findReplay(records, { topic, topicId, partition })
-  if (replay !== null && replay.start !== null) return replay.from
-  const start = StartPositionRecord.get(records, [topicId]) ?? offsetReset
-  if (typeof start === "string") return start === "earliest" ? 0 : null
-  // A partition that was added later starts at its first record.
-  return partition < start.length ? start[partition] ?? null : 0
-}
-
-export interface TopicIdentity {
-  readonly suffix: string
-  /** The source cluster's id. Null in records of older releases. */
-  readonly cluster: string | null
-}
-
-/** Source topic name -> topic id -> stored identity. */
-export type Identities = ReadonlyMap<string, ReadonlyMap<string, TopicIdentity>>
-
-/** After a source upgrade gives topics an id, moves their records from the zero id to the new one. */
-export const migrateZeroIdRecords = (
-  records: ControlRecords,
-  topics: ReadonlyArray<MirroredTopic>
-): ReadonlyArray<ControlRecord> => {
-  const old = new Map([...records].filter(([key]) => key.includes(ZERO_UUID)))
-  if (old.size === 0) return []
-  const withIds = topics.filter(({ sourceId }) => isTopicId(sourceId))
-  const migrate = <Value>(kind: RecordKind<readonly [string, string], Value>, keyedBy: "source" | "target") => {
-    const byName = Map.groupBy(withIds, (topic) => topic[keyedBy])
-    return kind.list(old).flatMap(([[name, id], value]): ReadonlyArray<ControlRecord> => {
-      const matching = id === ZERO_UUID ? byName.get(name) : undefined
-      if (matching === undefined) return []
-      const moved = matching.map(({ sourceId }) => kind.make([name, sourceId], value))
-      return [...moved.filter(([key]) => !records.has(key)), kind.tombstone([name, id])]
-    })
-  }
-  return [
-    ...migrate(TargetIdRecord, "target"),
-    ...migrate(RoutedTargetIdRecord, "target"),
-    ...migrate(TargetRecreatedRecord, "target"),
-    ...migrate(TargetNamesRecord, "source")
-  ]
-}
-
-const indexIdentities = (stored: ReturnType<typeof SourceTopicRecord.list>): Identities => {
-  const found = new Map<string, Map<string, TopicIdentity>>()
-  for (const [[topic, id], { cluster = null, suffix }] of stored) {
-    found.set(topic, (found.get(topic) ?? new Map<string, TopicIdentity>()).set(id, { suffix, cluster }))
-  }
-  return found
-}
-
-export const readIdentities = (records: ControlRecords): Identities => indexIdentities(SourceTopicRecord.list(records))
-
-/** Leaves out the deleted topics whose copies the flow has decided to keep (sync/deletions.ts). */
-export const readUndecided = (records: ControlRecords): Identities =>
-  indexIdentities(SourceTopicRecord.list(records).filter(([, { isKept }]) => isKept !== true))
+import type { ControlRecord } from "../flow/control/recordKind.ts"
+import { type Identities, planIdentity } from "../flow/state/identities.ts"
 
 export interface SourceTopicRef {
   readonly topic: string
@@ -128,7 +45,7 @@ export const resolveTargetTopic = (
   const ids = identities.get(topic)
   const storeAs = (suffix: string) => ({
     target: base + suffix,
-    record: SourceTopicRecord.make([topic, id], { suffix, cluster })
+    record: planIdentity({ source: topic, sourceId: id }, suffix, cluster)
   })
   if (id === ZERO_UUID) return { kind: "known", target: base }
   const known = ids?.get(id)

@@ -2,17 +2,25 @@
  * Recognizes a prefixed copy by the clusters that it came from. Its name is not enough, because each file has its own aliases.
  * A flow stores the origins of such a copy before it creates the topic, and the flows that read that cluster look them up.
  */
-import { Effect } from "effect"
+import { Effect, Schema } from "effect"
 import { findTopics } from "../kafka/admin/findTopics.ts"
 import { wasRecreated } from "../kafka/wire/topicId.ts"
 import { isRerouted } from "../mirror/transforms/routed.ts"
 import { controlTopicName } from "../flow/control/controlLog.ts"
-import type { ControlRecord } from "../flow/control/recordKind.ts"
+import { type ControlRecord, defineKind, withTopic } from "../flow/control/recordKind.ts"
 import type { ConnectedFlow } from "./connectedFlow.ts"
-import { TopicOriginsRecord } from "../flow/state/topicRecords.ts"
 import type { MirroredTopic, TopicProblem } from "./selectTopics.ts"
 import type { UnreadFlow } from "../flow/control/otherControlTopics.ts"
 import { readOtherFlows } from "./otherFlows.ts"
+import { json, OnePart, Text } from "../flow/control/fields.ts"
+
+/** [target topic]: it is a prefixed copy of these topics, oldest first. `cluster` and `id` are their cluster id and topic id. */
+export const TopicOriginsRecord = defineKind(
+  "origins",
+  OnePart,
+  json(Schema.Array(Schema.Struct({ cluster: Text, topic: Text, id: Text }))),
+  withTopic("target topic", 0)
+)
 
 type NamedFlow = Pick<ConnectedFlow, "clusters" | "controlLog" | "flow" | "naming">
 type Origins = NonNullable<ReturnType<typeof TopicOriginsRecord.get>>

@@ -16,7 +16,7 @@
 import { Effect } from "effect"
 import type { ResolvedFlow } from "../config/types.ts"
 import { findOpenings } from "../flow/state/directions.ts"
-import { findReplay, listReplayHistory } from "../flow/state/replays.ts"
+import { findReplay } from "../flow/state/replays.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import { listReachableStartOffsets } from "../kafka/admin/listOffsets.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
@@ -44,6 +44,7 @@ import {
   toRequestedLogs
 } from "./logEnds.ts"
 import { makeLogSampler, type ReadLog, type Urgency } from "./logSampler.ts"
+import { listReplayHistory } from "../flow/state/upgrade.ts"
 
 export interface CheckedFlow {
   readonly flow: ResolvedFlow

@@ -6,10 +6,10 @@ import { Schema } from "effect"
 import { json, Text } from "../flow/control/fields.ts"
 import { type ControlRecord, type ControlRecords, defineKind, withTopic } from "../flow/control/recordKind.ts"
 import type { EpochEnd } from "../kafka/admin/epochEnds.ts"
-import { getTurn } from "../flow/state/turns.ts"
 import { chooseLater, endOfBatch } from "../offsets/batchFingerprint.ts"
 import type { BatchFingerprint } from "../offsets/record.ts"
 import type { MirroredPartition } from "../offsets/snapshot.ts"
+import { getTurn } from "../flow/state/directions.ts"
 
 export interface LostOffsets {
   /** The first offset that holds another record than before, or none. */

@@ -22,9 +22,8 @@
  * counts a partition's replays, and a "turn" a topic's reversals. What the flow knows of a log holds for one of each.
  */
 import { Effect, Fiber, Option, type Scope, Semaphore } from "effect"
-import type { FlowCommands } from "../flow/state/flowCommands.ts"
+import { type FlowCommands, planSkipRemovals } from "../flow/state/flowCommands.ts"
 import { findLastGeneration } from "../flow/state/replays.ts"
-import { getTurn } from "../flow/state/turns.ts"
 import type { ControlRecord } from "../flow/control/recordKind.ts"
 import type { FlowState } from "../flow/status/flowState.ts"
 import { formatProblem } from "../flow/status/problems.ts"
@@ -74,8 +73,10 @@ import {
   TRUNCATIONS
 } from "./reports.ts"
 import { RestoreEvidence } from "./restoreEvidence.ts"
-import { planGapRemoval, planGapResets, planSkipRemovals, type ReusedOffsets } from "./reusedOffsets.ts"
 import { rest } from "../util/pace.ts"
+import { planGapRemoval, planGapResets } from "./reusedOffsets.ts"
+import { getTurn } from "../flow/state/directions.ts"
+import type { ReusedOffsets } from "../flow/state/commandRecords.ts"
 
 export interface WatchedFlow
   extends

@@ -215,7 +215,7 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
     invariant: 13,
     file: "gaps/gapPolicy.ts",
     find: /yield\* this\.#decide\(open\)/,
-    replace: "yield* store.write(open.map((gap) => toGapRecord({ ...gap, isAccepted: true })))",
+    replace: "yield* store.write(open.map((gap) => planGap({ ...gap, isAccepted: true })))",
     script: "loss-outlives-restart-and-source"
   },
   "forces-without-the-findings": {

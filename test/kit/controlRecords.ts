@@ -1,8 +1,9 @@
 /** The kinds of control record of all owners, for tests that look a kind up by its name. */
 export { MoveFindingsRecord, PromotionFindingRecord } from "../../src/commands/promote/earlierFindings.ts"
+export { AppendTimeRecord } from "../../src/commands/session/send/timestampType.ts"
 export { MarkerClientRecord } from "../../src/failover/markerClients.ts"
 export { OriginCommitRecord } from "../../src/failover/originMoves.ts"
-export * from "../../src/flow/control/controlRecords.ts"
+export { VersionRecord } from "../../src/flow/control/orderedRecords.ts"
 export { UnansweredRecord } from "../../src/flow/control/unansweredRequests.ts"
 export {
   CopiedAclRecord,
@@ -13,6 +14,7 @@ export {
 } from "../../src/flow/state/acls.ts"
 export * from "../../src/flow/state/commandRecords.ts"
 export { TombstoneCheckRecord, VerifiedPrefixRecord } from "../../src/flow/state/comparisons.ts"
+export { ConfirmationRecord, PendingCommandRecord } from "../../src/flow/state/confirmations.ts"
 export { EarlierCopiesRecord, EarlierRunsRecord } from "../../src/flow/state/earlierMirror.ts"
 export { DivergedRecord, EqualProducerRecord, EqualStartRecord } from "../../src/flow/state/equalLogs.ts"
 export {
@@ -46,4 +48,7 @@ export { ProcessReportRecord } from "../../src/service/processReports.ts"
 export { RunningLanesRecord } from "../../src/service/takeOver.ts"
 export { ChangedCopyRecord, ComparedCopyRecord } from "../../src/sync/changedCopies.ts"
 export { SourceStorageRecord, TopicCohortRecord } from "../../src/sync/rebuiltSource.ts"
+export { ConfigBaselineRecord } from "../../src/topics/configBaseline.ts"
+export { FlowProfileRecord } from "../../src/topics/oppositeFlows.ts"
+export { TopicOriginsRecord } from "../../src/topics/topicOrigins.ts"
 export { SourceEpochRecord } from "../../src/truncation/knownLogs.ts"

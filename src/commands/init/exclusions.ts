@@ -12,7 +12,7 @@ import { orIfDenied } from "../../kafka/wire/denied.ts"
 import { CommentedList, type FilePart, NO_PART, toPattern } from "./firstFile.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
 import type { TopicMapping } from "../../topics/readMapping.ts"
-import type { Ownership } from "../../topics/ownership.ts"
+import type { Ownership } from "../../flow/state/ownership.ts"
 import { readOtherFlows } from "../../topics/otherFlows.ts"
 
 // The topics and groups that describe one cluster and stay with it. Its brokers and monitors never stop writing to them.
@@ -87,7 +87,7 @@ const describeUse = ({ by, use, wasSourceUnused }: Ownership, seemsSwapped: bool
     : "other producers have written to the target topic. To mirror it under another name, add it to topic.mapping"
 }
 
-/** The topics whose target topic others use (topics/ownership.ts), or another flow is about to write. */
+/** The topics whose target topic others use (flow/state/ownership.ts), or another flow is about to write. */
 const findOccupied = Effect.fnUntraced(
   function*(
     target: Cluster,

@@ -1,14 +1,12 @@
 /** `onceover replay --cancel`: withdraws the requests that no process has claimed, and restores those that they replaced. */
 import { Effect } from "effect"
 import type { ResolvedConfig } from "../../config/types.ts"
-import { findReplay, isClaimed, type Replay, replayKey } from "../../flow/state/replays.ts"
+import { findReplay, isClaimed, planCancellation, type Replay } from "../../flow/state/replays.ts"
 import { refuse, type SendResult } from "../../flow/commands/sender.ts"
 import type { ControlRecord, ControlRecords } from "../../flow/control/recordKind.ts"
-import { ReplayRecord } from "../../flow/state/commandRecords.ts"
 import { partitionIndexes, partitionNameOf } from "../../kafka/wire/partitionName.ts"
-import { TargetRecreatedRecord } from "../../flow/state/topicRecords.ts"
 import type { MirroredTopic } from "../../topics/selectTopics.ts"
-import { replacedBelow } from "../../topics/targetIds.ts"
+import { planLostCopies, replacedBelow } from "../../flow/state/routes.ts"
 import { applyInFlows, planInFlows, type TopicInFlow } from "../selection.ts"
 
 export interface CancelReplayRequest {
@@ -41,7 +39,7 @@ const planStillMissing = (
   const offsets = partitionIndexes(partitions).map((partition) =>
     Math.max(replacedBelow(records, { target, sourceId }, partition), ends.get(partition) ?? 0)
   )
-  return ends.size === 0 ? [] : [TargetRecreatedRecord.make([target, sourceId], offsets)]
+  return ends.size === 0 ? [] : [planLostCopies({ target, sourceId }, offsets)]
 }
 
 const planCancel = Effect.fnUntraced(function*({ flow, mirrored, sender }: TopicInFlow, only: number | null) {
@@ -62,9 +60,7 @@ const planCancel = Effect.fnUntraced(function*({ flow, mirrored, sender }: Topic
       return yield* refuse(`the replay of ${partitionNameOf(at)} cannot be cancelled: ${reason}. ${remedy}`)
     }
     cancelled = waiting.map(({ replay }) => replay)
-    return waiting.map(({ at, replay: { replaced = null } }) =>
-      replaced === null ? ReplayRecord.tombstone(replayKey(at)) : ReplayRecord.make(replayKey(at), replaced)
-    )
+    return waiting.map(({ at, replay }) => planCancellation(at, replay))
   })
   yield* plan(sender.records)
   const apply = Effect.gen(function*() {

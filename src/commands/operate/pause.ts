@@ -8,7 +8,6 @@ import { planStates, readCommands } from "../../flow/state/flowCommands.ts"
 import { CommandError, refuse, type SendResult } from "../../flow/commands/sender.ts"
 import { findVersion } from "../../flow/control/orderedRecords.ts"
 import type { ControlRecords } from "../../flow/control/recordKind.ts"
-import { SourceTopicRecord } from "../../flow/control/controlRecords.ts"
 import { makeFileFilter } from "../../topics/naming.ts"
 import { listTopics } from "../../util/plural.ts"
 import { planResumeCuts, type ResumeCuts } from "../session/send/resumeCuts.ts"
@@ -27,6 +26,7 @@ import { openSession, openTargetSession, type SendingSession, startSending } fro
 import { readMapping } from "../session/read/flowParts.ts"
 import { allowWrites, blockResumed } from "../session/send/standbyAccess.ts"
 import { undoAppendTime } from "../session/send/timestampType.ts"
+import { readIdentities } from "../../flow/state/identities.ts"
 
 export interface PauseResult extends SendResult {
   readonly flow: string
@@ -55,7 +55,7 @@ export interface PauseReport {
 type Command = Pick<PauseReport, "command"> & { readonly passOver: boolean }
 
 const listNameableTopics = (records: ControlRecords): ReadonlySet<string> =>
-  new Set([...SourceTopicRecord.list(records).map(([[topic]]) => topic), ...readCommands(records).namedTopics])
+  new Set([...readIdentities(records).keys(), ...readCommands(records).namedTopics])
     .difference(new Set(listClosedTopics(records)))
 
 const listSourceTopics = (config: ResolvedConfig, flow: ResolvedFlow) =>

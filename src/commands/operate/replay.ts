@@ -11,13 +11,10 @@ import { listHighWatermarks, listOffsetsAtTime, listStartOffsets } from "../../k
 import type { ResolvedConfig } from "../../config/types.ts"
 import { type CommandWords, makeCancelReplay } from "../../flow/findings/commandText.ts"
 import { readCommands } from "../../flow/state/flowCommands.ts"
-import { findReplay, type Replay, writesTo } from "../../flow/state/replays.ts"
+import { findReplay, type Replay, selectRequests, writesTo } from "../../flow/state/replays.ts"
 import { CommandError, type CommandSender, refuse, type SendResult } from "../../flow/commands/sender.ts"
 import type { ControlRecord, ControlRecords } from "../../flow/control/recordKind.ts"
-import { ReplayRecord } from "../../flow/state/commandRecords.ts"
-import { SourceTopicRecord } from "../../flow/control/controlRecords.ts"
-import { TargetNamesRecord } from "../../flow/state/topicRecords.ts"
-import { listSourcePartitions, type MirroredTopic } from "../../topics/selectTopics.ts"
+import { listSourcePartitions } from "../../topics/selectTopics.ts"
 import { ledgerTopicName } from "../../txn/ledger/ledgerTopic.ts"
 import {
   partitionIndexes,
@@ -35,6 +32,7 @@ import { makeAdvisedError } from "../../flow/findings/remedy.ts"
 import { findEndOfOtherCopies, findGeneration, findUnmirrored, planRequest } from "../../replay/planRequest.ts"
 import { describeSharedGroup, readMirroredParts, readReplayTarget } from "../../replay/replayFacts.ts"
 import { readEqualLogs } from "../../flow/state/equalLogs.ts"
+import { readHistory } from "../../flow/state/topicHistory.ts"
 
 /** `replay` with `offsets: equal`. A record has only one offset, and the flow refills a deleted target topic by itself. */
 const planEqualReplay = Effect.fnUntraced(
@@ -152,10 +150,6 @@ const resolveFrom = Effect.fnUntraced(function*(
   return yield* refuse(`there is nothing to replay: ${mirrored.source} has no record from ${formatFrom(from)} on`)
 })
 
-const hasSeen = (records: ControlRecords, { source, sourceId }: MirroredTopic): boolean =>
-  (SourceTopicRecord.get(records, [source, sourceId]) ?? TargetNamesRecord.get(records, [source, sourceId])) !==
-    undefined
-
 /** Identifies the latest requests, so that those of another command can be detected. */
 const describeRequests = (records: ControlRecords, partitions: ReadonlyArray<SourcePartition>): string =>
   partitions.map((at) => findReplay(records, at)).map((replay) => [replay?.generation, replay?.requested]).join()
@@ -192,7 +186,7 @@ const planReplay = Effect.fnUntraced(function*(config: ResolvedConfig, found: To
   if (only !== null) yield* assertPartition(mirrored, only)
   const records: ControlRecords = new Map(sender.records)
   yield* sender.assertSupported
-  if (!hasSeen(records, mirrored)) {
+  if (!readHistory(records).source(mirrored).wasSeen) {
     return yield* refuse(`the flow has not mirrored ${topic} yet. topic.start sets where it begins`)
   }
   if (offsetModeOf(flow).resumesFromTarget) {
@@ -302,7 +296,7 @@ const planReplay = Effect.fnUntraced(function*(config: ResolvedConfig, found: To
       `another command has requested a replay of ${topic} meanwhile. Run this one again if it is still needed`
     yield* sender.order((now) =>
       describeRequests(now, selected) === describeRequests(records, selected)
-        ? Effect.succeed(changes.filter(([key]) => ReplayRecord.isKey(key)))
+        ? Effect.succeed(selectRequests(changes))
         : Effect.fail(refuse(meanwhile))
     )
     const sent = yield* sender.send(changes)

@@ -3,10 +3,9 @@ import { Effect } from "effect"
 import { readGroupProgress } from "../../kafka/admin/groupProgress.ts"
 import { listHighWatermarks, logStartOffset } from "../../kafka/admin/listOffsets.ts"
 import type { ResolvedConfig } from "../../config/types.ts"
-import { readCommands } from "../../flow/state/flowCommands.ts"
+import { planSkippedRecord, readCommands } from "../../flow/state/flowCommands.ts"
 import { findReplay } from "../../flow/state/replays.ts"
 import { refuse, type SendResult } from "../../flow/commands/sender.ts"
-import { SkipRecord } from "../../flow/state/commandRecords.ts"
 import { readStoredAsDone } from "../../repair/storedAsDone.ts"
 import { ledgerViewOf } from "../../txn/ledger/positions.ts"
 import { contains, rangeSet } from "../../util/offsetRanges.ts"
@@ -73,7 +72,7 @@ const planSkip = Effect.fnUntraced(function*(found: TopicInFlow, request: SkipRe
   const replay = findReplay(sender.records, at)
   const willBeReplayed = replay?.start === null && offset >= replay.from
   const awaitsRepair = contains(rangeSet(readRedelivered(sender.records)(at)), offset)
-  const send = sender.send([SkipRecord.make([topic, topicId, String(partition), String(offset)], true)])
+  const send = sender.send([planSkippedRecord(at, offset)])
   return {
     check: isRepeated ? Effect.void : assertInLog(found, request),
     isTooLate: !isRepeated && !willBeReplayed && !awaitsRepair && (yield* isProcessed(found, request)),

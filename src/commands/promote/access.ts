@@ -7,7 +7,6 @@ import { readCommands } from "../../flow/state/flowCommands.ts"
 import type { TopicSnapshot } from "../../failover/snapshot.ts"
 import { isComparable, toNames } from "../../failover/topicInventory.ts"
 import { makeFileFilter } from "../../topics/naming.ts"
-import { listStoredTopics } from "../../topics/storedTopics.ts"
 import { recheckClients } from "./clients.ts"
 import type { Promotion, Stage } from "./promotion.ts"
 import { CommandError } from "../../flow/commands/sender.ts"
@@ -16,6 +15,7 @@ import { asFindings } from "../runner.ts"
 import { allowWrites, blockSourceWrites } from "../session/send/standbyAccess.ts"
 import { restoreCopiedAcls } from "../session/send/restoreAcls.ts"
 import { releaseTargetSubjects } from "../session/send/schemas.ts"
+import { listStoredTopics } from "../../flow/state/identities.ts"
 
 const unblockUnpromoted = Effect.fnUntraced(function*(promotion: Promotion) {
   const { atStart: { scope }, sender, session } = promotion

@@ -9,12 +9,12 @@ import { findStrandedRecords, readStrandedTails } from "../../failover/stranded.
 import { findUnequalOffsets } from "../../failover/topicFindings.ts"
 import { isComparable, toNames } from "../../failover/topicInventory.ts"
 import { requireKnown, toKnown } from "../../flow/findings/observed.ts"
-import { listStoredTopics } from "../../topics/storedTopics.ts"
 import { asFindings } from "../runner.ts"
 import type { Promotion, Stage } from "./promotion.ts"
 import { readMirroredTopics } from "../session/read/mirroredTopics.ts"
 import { validateMovingGroups } from "../session/send/groups.ts"
 import { retranslate } from "./retranslate.ts"
+import { listStoredTopics } from "../../flow/state/identities.ts"
 
 /** Every running process must follow commands, and no target partition may have padding. */
 export const checkTarget: Stage = Effect.fnUntraced(function*({ flow, session, sender }, { topics }) {

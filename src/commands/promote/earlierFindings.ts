@@ -3,7 +3,6 @@
  * because the clients have then changed the target. Pure.
  */
 import type { ControlRecord, ControlRecords } from "../../flow/control/recordKind.ts"
-import { PromotedRecord } from "../../flow/state/commandRecords.ts"
 import { Schema } from "effect"
 import { defineKind, untilDeleted } from "../../flow/control/recordKind.ts"
 import type { FailoverSnapshot, TopicSnapshot } from "../../failover/snapshot.ts"
@@ -13,6 +12,7 @@ import { type Finding, makeFinding } from "../../flow/findings/finding.ts"
 import { listTopicsOf } from "../../failover/groupInventory.ts"
 import { knownOr } from "../../flow/findings/observed.ts"
 import { json, OnePart, Text, TwoParts } from "../../flow/control/fields.ts"
+import { readHistory } from "../../flow/state/topicHistory.ts"
 
 const StoredFinding = Schema.Struct({
   code: Text,
@@ -55,7 +55,7 @@ export const makeFindingsRecords = (
   version: number,
   findings: ReadonlyArray<Finding>
 ): ReadonlyArray<ControlRecord> => {
-  const current = new Set(PromotedRecord.list(records).map(([, promotedAt]) => String(promotedAt)))
+  const current = new Set(readHistory(records).promotions.values().map(String))
   const obsolete = PromotionFindingRecord.list(records).filter(([[promotedAt]]) => !current.has(promotedAt))
   return [
     ...obsolete.map(([key]) => PromotionFindingRecord.tombstone(key)),
@@ -71,7 +71,7 @@ export const replaceStoredFindings = (
 ): ReadonlyArray<ControlRecord> => {
   const topic = pending.find((one) => !isPromoted(one))
   if (topic === undefined) return []
-  const version = String(PromotedRecord.get(records, [topic.source]))
+  const version = String(readHistory(records).topic(topic.source).promotedAt)
   const stored = PromotionFindingRecord.list(records).filter(([[promotedAt]]) => promotedAt === version)
   const kept = stored.map(([, finding]) => finding).filter((finding) => finding.code !== code)
   const added = current.filter((finding) => finding.code === code)
@@ -105,7 +105,7 @@ export const planForgottenMoves = (
 
 /** They have no remedies, because those were meant for a target without clients. */
 export const listEarlierFindings = ({ promoted, records, scope }: TopicSnapshot): ReadonlyArray<Finding> => {
-  const versions = new Set(promoted.map(({ source }) => String(PromotedRecord.get(records, [source]))))
+  const versions = new Set(promoted.map(({ source }) => String(readHistory(records).topic(source).promotedAt)))
   const ofPromotions = PromotionFindingRecord.list(records)
     .flatMap(([[version], stored]) => versions.has(version) ? [{ ...stored, at: "promotion" }] : [])
   const ofMoves = [...scope.movedGroups ?? []].flatMap((group) => MoveFindingsRecord.get(records, [group]) ?? [])

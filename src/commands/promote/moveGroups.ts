@@ -1,7 +1,6 @@
 /** The stages that move groups to the target. */
 import { Effect } from "effect"
 import { hasActiveMembers } from "../../kafka/group/groupType.ts"
-import { makeMovedRecord } from "../../flow/state/movedGroups.ts"
 import type { ControlRecord } from "../../flow/control/recordKind.ts"
 import type { ListedGroup } from "../../failover/groupInventory.ts"
 import { movesAnything, type TopicSnapshot } from "../../failover/snapshot.ts"
@@ -20,6 +19,7 @@ import { commitMovingGroups } from "../session/send/groups.ts"
 import { makeMoveFindingsRecords } from "./earlierFindings.ts"
 import { retranslate } from "./retranslate.ts"
 import { collectFindings } from "./summary.ts"
+import { planGroupMove } from "../../flow/state/flowCommands.ts"
 
 const POLL_MS = 250
 
@@ -71,7 +71,7 @@ const makeMoveRecords = (
   const byTopic = Map.groupBy(positions ?? [], ({ topic }) => topic)
   return inventory.topics.filter(({ source }) => byTopic.has(source)).map(({ partitions, source }) => {
     const offsets = new Map(byTopic.get(source)?.map(({ offset, partition }) => [partition, offset]))
-    return makeMovedRecord(
+    return planGroupMove(
       records,
       id,
       source,

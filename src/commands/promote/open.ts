@@ -4,7 +4,6 @@ import { listDirections } from "../../config/reverseFlow.ts"
 import type { ResolvedFlow } from "../../config/types.ts"
 import { type CommandWords, makeCommand } from "../../flow/findings/commandText.ts"
 import { CommandError, refuse } from "../../flow/commands/sender.ts"
-import { DirectionRecord } from "../../flow/state/commandRecords.ts"
 import { type FailoverScope, isInScope, WHOLE_FLOW } from "../../failover/scope.ts"
 import {
   applyScope,
@@ -24,15 +23,16 @@ import { makeAdvisedError } from "../../flow/findings/remedy.ts"
 import { type FlowSession, openConfirmedSession, openTargetSession, startSending } from "../session/flowSession.ts"
 import { adviseOnSourceBlocks } from "../session/lostTarget.ts"
 import { compilePatterns } from "../../config/pattern.ts"
-import { findEarlierPauses } from "../../flow/state/flowCommands.ts"
-import { hasMoveEnded, readMovedGroups } from "../../flow/state/movedGroups.ts"
 import { listTopicsOf } from "../../failover/groupInventory.ts"
 import { UnjoinedGroups } from "./unjoinedGroups.ts"
 import { omitHeartbeats, toNames } from "../../failover/topicInventory.ts"
 import { reportUnlisted } from "../../failover/unlistedTopics.ts"
-import { listStoredTopics } from "../../topics/storedTopics.ts"
 import { readMirroredTopics } from "../session/read/mirroredTopics.ts"
 import { readGroups } from "../session/read/flowParts.ts"
+import { findEarlierPauses } from "../../flow/state/upgrade.ts"
+import { hasMoveEnded, readMovedGroups } from "../../flow/state/flowCommands.ts"
+import { listStoredTopics } from "../../flow/state/identities.ts"
+import { readHistory } from "../../flow/state/topicHistory.ts"
 
 /** An earlier release stored only a pause. A topic that has its own records on the target since then was promoted. */
 const findPromoted = Effect.fnUntraced(function*(session: FlowSession, snapshot: TopicSnapshot) {
@@ -150,12 +150,12 @@ const isAffected = (command: PromoteCommand, snapshot: TopicSnapshot): Effect.Ef
   const hasTopics = listScopeTopics(snapshot).length > 0
   if (flow.reverses !== undefined) return Effect.succeed(hasTopics)
   const isInFile = makeFileFilter(command.config, flow)
-  const reversed = DirectionRecord.list(records).find(([[topic]]) =>
+  const reversed = readHistory(records).directions.entries().find(([topic]) =>
     isInFile(topic) && (namesGroups(command.request) || isInScope(flow, scope, topic))
   )
   if (reversed === undefined) return Effect.succeed(hasTopics || scope.topics === null)
   if (command.request.to !== undefined) return Effect.succeed(hasTopics)
-  const [[topic], { isOpen }] = reversed
+  const [topic, { isOpen }] = reversed
   const to = isOpen ? flow.target : flow.source
   return Effect.fail(makeAdvisedError(CommandError, {
     message: `${topic} was reversed, so name the cluster that takes the clients`,

@@ -3,7 +3,6 @@ import { Effect } from "effect"
 import { readCommands } from "../../flow/state/flowCommands.ts"
 import { CommandError } from "../../flow/commands/sender.ts"
 import type { ControlRecords } from "../../flow/control/recordKind.ts"
-import { ReplayRecord } from "../../flow/state/commandRecords.ts"
 import { findOutage } from "../../failover/assess.ts"
 import { listScopeTopics, type TopicSnapshot } from "../../failover/snapshot.ts"
 import { isComparable, toNames } from "../../failover/topicInventory.ts"
@@ -15,11 +14,10 @@ import type { Promotion, PromotionOutcome, Stage } from "./promotion.ts"
 import { collectFindings } from "./summary.ts"
 import { handOver } from "../session/send/handOver.ts"
 import { listReachableStartOffsets } from "../../kafka/admin/listOffsets.ts"
+import { summarizeRequests } from "../../flow/state/replays.ts"
 
-const describeReplays = (records: ControlRecords, topics: ReadonlyArray<MirroredTopic>): string => {
-  const ids = new Set(topics.map(({ source, sourceId }) => topicIdOf(source, sourceId)))
-  return ReplayRecord.list(records).filter(([[id]]) => ids.has(id)).map((one) => JSON.stringify(one)).sort().join()
-}
+const describeReplays = (records: ControlRecords, topics: ReadonlyArray<MirroredTopic>): string =>
+  summarizeRequests(records, new Set(topics.map(({ source, sourceId }) => topicIdOf(source, sourceId))))
 
 /** What another command or the flow has done that invalidates the checks, or null. */
 const findInterference = ({ pending, promoted, records }: TopicSnapshot, now: ControlRecords): string | null => {

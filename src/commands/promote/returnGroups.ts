@@ -1,9 +1,7 @@
 /** The stages that move groups back to the flow's source, after `promote --group` has moved them to its target. */
 import { Effect } from "effect"
 import { makeCommand } from "../../flow/findings/commandText.ts"
-import { readMovedGroups } from "../../flow/state/movedGroups.ts"
 import { CommandError } from "../../flow/commands/sender.ts"
-import { MovedGroupRecord } from "../../flow/state/commandRecords.ts"
 import { findActiveGroups } from "../../failover/activity.ts"
 import { type ListedGroup, listTopicsOf } from "../../failover/groupInventory.ts"
 import { listLateCommits } from "../../failover/groupMoves.ts"
@@ -22,6 +20,7 @@ import { readGroups } from "../session/read/flowParts.ts"
 import { warnOfRefusals } from "./wait.ts"
 import { planForgottenMoves } from "./earlierFindings.ts"
 import { planAcceptance } from "../../flow/state/groups.ts"
+import { planGroupReturn, readMovedGroups } from "../../flow/state/flowCommands.ts"
 
 const listReturning = ({ groupMove }: Promotion): ReadonlyArray<string> =>
   groupMove?.isBack === true ? groupMove.groups : []
@@ -124,11 +123,11 @@ export const returnGroups: Stage = Effect.fnUntraced(function*(promotion) {
 export const forgetMoves: Stage = Effect.fnUntraced(function*(promotion) {
   const { sender } = promotion
   const groups = new Set(listReturning(promotion))
-  const moves = MovedGroupRecord.list(sender.records).filter(([[group]]) => groups.has(group))
-  if (moves.length > 0) {
+  const changes = planGroupReturn(sender.records, groups)
+  if (changes.length > 0) {
     const returned = yield* listOnTarget(promotion, [...groups])
     yield* sender.write(returned.flatMap(({ id, positions }) => planAcceptance(id, positions ?? [])))
-    yield* sender.send(moves.map(([key]) => MovedGroupRecord.tombstone(key)))
+    yield* sender.send(changes)
   }
   yield* sender.write(planForgottenMoves(sender.records, groups))
   return {}

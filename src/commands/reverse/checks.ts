@@ -3,7 +3,6 @@ import { REMOVE_DENY, toSteps } from "../../failover/aclRemedies.ts"
 import { Effect } from "effect"
 import { whyIrreversible } from "../../config/reverseFlow.ts"
 import { makeCommand } from "../../flow/findings/commandText.ts"
-import { DirectionRecord } from "../../flow/state/commandRecords.ts"
 import { findReplay } from "../../flow/state/replays.ts"
 import { CommandError, nameProcesses } from "../../flow/commands/sender.ts"
 import { findActiveProducers, QUIET_PERIOD, readSourceEnds } from "../../failover/sourceEnds.ts"
@@ -28,6 +27,7 @@ import { ledgerTopicName } from "../../txn/ledger/ledgerTopic.ts"
 import { type CheckedFlow, checkService } from "../check/check.ts"
 import { readDirections } from "../session/read/openings.ts"
 import { readUnshared } from "../session/read/unsharedRecords.ts"
+import { readHistory } from "../../flow/state/topicHistory.ts"
 
 // Runs `check` for the direction that will open, so that a missing ACL is found before the other one closes.
 
@@ -119,8 +119,8 @@ export const checkProducers = ({ clusters, flow }: Reversal, { continued, invent
 const checkUnopened = Effect.fnUntraced(function*({ clusters, flow, opposite }: Reversal, plan: ReversalPlan) {
   const { onSource, oppositeRecords, records } = plan.inventory
   const doubtful = plan.unopened.flatMap((source) => {
-    const [closed, topic] = [DirectionRecord.get(records, [source]), onSource.get(source)]
-    const isKnown = DirectionRecord.get(oppositeRecords, [source]) !== undefined
+    const [closed, topic] = [readHistory(records).topic(source).direction, onSource.get(source)]
+    const isKnown = readHistory(oppositeRecords).topic(source).wasReversed
     return isKnown || topic === undefined || closed?.targetId !== topic.id
       ? []
       : [{ source, partitions: topic.partitions, openings: closed.partitions }]

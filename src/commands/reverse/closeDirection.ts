@@ -1,26 +1,26 @@
 /** Copies the stranded records, and closes the old direction. Its last records hold all that the opening needs. */
 import { Effect } from "effect"
 import type { CutTopic } from "../session/read/reversalInventory.ts"
-import { listCurrentCuts, makeCutRecord } from "../../flow/state/cuts.ts"
-import type { Direction } from "../../flow/state/directions.ts"
+import { listCurrentCuts, planCut } from "../../flow/state/cuts.ts"
 import { planStates, readCommands } from "../../flow/state/flowCommands.ts"
 import { CommandError } from "../../flow/commands/sender.ts"
 import { nextState, type StateCommand } from "../../flow/state/topicStates.ts"
 import type { ControlRecord, ControlRecords } from "../../flow/control/recordKind.ts"
-import { DirectionRecord, PromotedRecord, SelectionRecord } from "../../flow/state/commandRecords.ts"
-import { OwnTopicsRecord } from "../../flow/state/topicRecords.ts"
 import { countStranded } from "../../failover/stranded.ts"
 import { aboutFlow, makeFinding } from "../../flow/findings/finding.ts"
-import { makeOwnTopicsRecord } from "../../topics/ownTopics.ts"
 import { listTopics } from "../../util/plural.ts"
 import { checkProducers } from "./checks.ts"
 import type { ReversalPlan } from "./plan.ts"
 import type { Reversal, ReversalStage } from "./reversal.ts"
-import { getLastTurn, getSelectionTurn, getTurn } from "../../flow/state/turns.ts"
 import { readMirroredTopics } from "../session/read/mirroredTopics.ts"
 import { readDirections } from "../session/read/openings.ts"
 import { drain } from "../session/send/drain.ts"
 import { handOver } from "../session/send/handOver.ts"
+import type { Direction } from "../../flow/state/commandRecords.ts"
+import { planOwnTopics } from "../../flow/state/ownership.ts"
+import { getLastTurn, getSelectionTurn, planClosing, planSelectionMove } from "../../flow/state/directions.ts"
+import { readHistory } from "../../flow/state/topicHistory.ts"
+import { findOwnTopics } from "../../flow/state/upgrade.ts"
 
 const failIfAny = (changed: ReadonlyArray<string>): Effect.Effect<void, CommandError> =>
   changed.length === 0
@@ -30,8 +30,10 @@ const failIfAny = (changed: ReadonlyArray<string>): Effect.Effect<void, CommandE
 /** Returns a check that fails if another command has changed one of the topics since `before`. */
 const watchTopics = (before: ControlRecords, topics: ReadonlyArray<string>) => {
   const describe = (records: ControlRecords): ReadonlyArray<string> => {
-    const { stateOf } = readCommands(records)
-    return topics.map((topic) => [stateOf(topic), PromotedRecord.get(records, [topic]), getTurn(records, topic)].join())
+    const history = readHistory(records)
+    return topics.map((name) => history.topic(name)).map(({ promotedAt, state, turn }) =>
+      [state, promotedAt, turn].join()
+    )
   }
   const expected = describe(before)
   return (records: ControlRecords) => {
@@ -86,7 +88,7 @@ const planOtherClosings = (
   { dropped, fresh, inventory, movesSelection }: ReversalPlan
 ): ReadonlyArray<ControlRecord> => {
   const close = (topic: string, fields: Pick<Direction, "isDropped" | "turn">) =>
-    DirectionRecord.make([topic], {
+    planClosing(topic, {
       isOpen: false,
       topicId: inventory.onTarget.get(topic)?.id ?? "",
       targetId: "",
@@ -97,14 +99,14 @@ const planOtherClosings = (
   return [
     ...fresh.map((topic) => close(topic, { turn: getLastTurn(inventory, topic) + 1 })),
     ...dropped.map((topic) => close(topic, { turn: getLastTurn(inventory, topic), isDropped: true })),
-    ...movesSelection ? [SelectionRecord.make([], { turn, isOpen: false })] : []
+    ...movesSelection ? [planSelectionMove(turn, false)] : []
   ]
 }
 
 /** An earlier release did not store the target's own topics at the promotion, so all that it has now count. */
 const storeMissingOwnTopics = Effect.fnUntraced(function*({ clusters: { target }, flow, sender }: Reversal) {
-  if (flow.reverses !== undefined || OwnTopicsRecord.get(sender.records, []) !== undefined) return
-  yield* sender.write([makeOwnTopicsRecord(sender.records, yield* target.retrying(target.allTopics))])
+  if (flow.reverses !== undefined || findOwnTopics(sender.records) !== null) return
+  yield* sender.write([planOwnTopics(sender.records, yield* target.retrying(target.allTopics))])
 })
 
 /** `promote --topic` leaves a deleted topic without a cut. The flow's copies of it would then pass for records of clients. */
@@ -115,7 +117,7 @@ const cutDeletedTopics = Effect.fnUntraced(
     const uncut = stored.filter(({ source }) => !onSource.has(source) && !cuts.has(source) && dropped.includes(source))
     if (uncut.length === 0) return
     const { cutsOf } = yield* readMirroredTopics(session.target, session.flow, uncut, sender.records)
-    yield* sender.write(uncut.flatMap((topic) => cutsOf(topic, version)).map(makeCutRecord))
+    yield* sender.write(uncut.flatMap((topic) => cutsOf(topic, version)).map(planCut))
   }
 )
 
@@ -148,7 +150,7 @@ export const closeDirection: ReversalStage = Effect.fnUntraced(function*(reversa
     yield* cutDeletedTopics(reversal, plan, version)
     return [
       ...yield* planChange(records, "close", names, version),
-      ...[...directions].map(([topic, direction]) => DirectionRecord.make([topic], direction)),
+      ...[...directions].map(([topic, direction]) => planClosing(topic, direction)),
       ...planOtherClosings(plan)
     ]
   }))

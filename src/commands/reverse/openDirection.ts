@@ -1,31 +1,26 @@
 /** Opens the opposite direction for what the old one has closed. */
 import { Effect } from "effect"
-import { type Direction, hasSelection } from "../../flow/state/directions.ts"
-import { planStates, readCommands } from "../../flow/state/flowCommands.ts"
-import type { ControlRecord, ControlRecords } from "../../flow/control/recordKind.ts"
-import {
-  DirectionRecord,
-  PauseRecord,
-  PromotedRecord,
-  SelectionRecord,
-  StrandedRecord
-} from "../../flow/state/commandRecords.ts"
-import { SourceTopicRecord } from "../../flow/control/controlRecords.ts"
-import { TargetIdRecord } from "../../flow/state/topicRecords.ts"
-import { isApplicationTopic } from "../../topics/adoption.ts"
-import { listStoredTopics, planForgetting } from "../../topics/storedTopics.ts"
-import { setPaused } from "../operate/pause.ts"
-import { replayTopic } from "../operate/replay.ts"
-import type { PlannedReversal, Reversal, ReversalStage } from "./reversal.ts"
 import {
   type BothDirections,
   getSelectionTurn,
+  hasSelection,
   isSelectionUnopened,
-  listAwaitingReplay,
-  listUnopened
-} from "../../flow/state/turns.ts"
+  listClosedTopics,
+  listUnopened,
+  planEndOfWait,
+  planSelectionMove
+} from "../../flow/state/directions.ts"
+import type { ControlRecords } from "../../flow/control/recordKind.ts"
+import { isApplicationTopic } from "../../topics/adoption.ts"
+import { setPaused } from "../operate/pause.ts"
+import { replayTopic } from "../operate/replay.ts"
+import type { PlannedReversal, Reversal, ReversalStage } from "./reversal.ts"
 import { listOpening } from "./plan.ts"
 import { prepareDirection } from "../session/send/prepareDirection.ts"
+import type { Direction } from "../../flow/state/commandRecords.ts"
+import { listStoredTopics, planForgetting } from "../../flow/state/identities.ts"
+import { listAwaitingReplay, planAbandonment, planOpenTopics, planUnpausing } from "../../flow/state/flowCommands.ts"
+import { findDirectTargetId } from "../../flow/state/routes.ts"
 
 /** The topics that are closed in the opening direction, although the old one has dropped them or never had them. */
 const listAbandoned = ({ flow }: Reversal, both: BothDirections): ReadonlySet<string> => {
@@ -35,8 +30,7 @@ const listAbandoned = ({ flow }: Reversal, both: BothDirections): ReadonlySet<st
     ...listUnopened(both).keys(),
     ...listUnopened({ records: oppositeRecords, oppositeRecords: records }).keys()
   ])
-  const closed = DirectionRecord.list(oppositeRecords).flatMap(([[topic], { isOpen }]) => isOpen ? [] : [topic])
-  return new Set(closed).difference(inUse)
+  return new Set(listClosedTopics(oppositeRecords)).difference(inUse)
 }
 
 /**
@@ -44,16 +38,7 @@ const listAbandoned = ({ flow }: Reversal, both: BothDirections): ReadonlySet<st
  * plan's records decide that: if the direction has adopted the topic since, it is making the new copy already.
  */
 const needsReplay = ({ plan }: PlannedReversal, topic: string, { partitions, topicId }: Direction): boolean =>
-  partitions.length === 0 && TargetIdRecord.get(plan.inventory.oppositeRecords, [topic, topicId]) !== undefined
-
-/** A promotion of the whole flow has paused the topics that appear later. The known ones keep their state. */
-const planUnpausing = ({ opposite: { flow } }: Reversal, records: ControlRecords): ReadonlyArray<ControlRecord> => {
-  if (PauseRecord.get(records, []) !== true) return []
-  const { may } = readCommands(records)
-  const stopped = SourceTopicRecord.list(records).map(([[topic]]) => topic)
-    .filter((topic) => isApplicationTopic(flow, topic) && !may("records", topic))
-  return [...stopped.map((topic) => PauseRecord.make([topic], true)), PauseRecord.tombstone([])]
-}
+  partitions.length === 0 && findDirectTargetId(plan.inventory.oppositeRecords, topic, topicId) !== undefined
 
 const planOpening = (
   reversal: PlannedReversal,
@@ -64,25 +49,18 @@ const planOpening = (
   const { opposite, request, sender } = reversal
   const both = { records: sender.records, oppositeRecords: records }
   const due = [...listUnopened(both)].filter(([topic]) => prepared.has(topic))
+    .map(([topic, direction]) => ({ topic, direction, awaitsReplay: needsReplay(reversal, topic, direction) }))
   const takesSelection = request.topics === null && isSelectionUnopened(both)
   const getsTopicsBack = request.topics === null && due.length > 0 && hasSelection(opposite.flow, records)
-  const forget = (topic: string) =>
-    [DirectionRecord, PromotedRecord, StrandedRecord, PauseRecord].map((kind) => kind.tombstone([topic]))
   // A later record replaces an earlier one with the same key.
   return [
     ...new Map([
-      ...takesSelection || getsTopicsBack ? planUnpausing(reversal, records) : [],
-      ...planStates(records, { command: "open", topics: due.map(([topic]) => topic), isWholeFlow: false }, version),
-      ...due.filter((one) => needsReplay(reversal, ...one)).map(([topic]) => PauseRecord.make([topic], true)),
-      ...due.map(([topic, direction]) =>
-        DirectionRecord.make([topic], {
-          ...direction,
-          isOpen: true,
-          awaitsReplay: needsReplay(reversal, topic, direction)
-        })
-      ),
-      ...takesSelection ? [SelectionRecord.make([], { turn: getSelectionTurn(sender.records), isOpen: true })] : [],
-      ...takesSelection ? [...listAbandoned(reversal, both)].flatMap(forget) : []
+      ...takesSelection || getsTopicsBack
+        ? planUnpausing(records, (topic) => isApplicationTopic(opposite.flow, topic))
+        : [],
+      ...planOpenTopics(records, due, version),
+      ...takesSelection ? [planSelectionMove(getSelectionTurn(sender.records), true)] : [],
+      ...takesSelection ? [...listAbandoned(reversal, both)].flatMap(planAbandonment) : []
     ])
   ]
 }
@@ -101,12 +79,7 @@ const copyAgain = Effect.fnUntraced(
       yes: true
     })
     yield* setPaused(config, "resume", { flow, topics: [topic] })
-    const changes = yield* sender.order((records) => {
-      const direction = DirectionRecord.get(records, [topic])
-      return Effect.succeed(
-        direction === undefined ? [] : [DirectionRecord.make([topic], { ...direction, awaitsReplay: false })]
-      )
-    })
+    const changes = yield* sender.order((records) => Effect.succeed(planEndOfWait(records, topic)))
     yield* sender.write(changes)
   }
 )

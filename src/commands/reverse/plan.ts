@@ -1,16 +1,23 @@
 /** Decides what `reverse` does with each topic of one direction, and with the selection. Pure. */
 import { oppositeOf } from "../../config/reverseFlow.ts"
-import { hasSelection, hasSelectionMoved, isAdopted } from "../../flow/state/directions.ts"
-import { PromotedRecord } from "../../flow/state/commandRecords.ts"
+import {
+  getTurn,
+  hasSelection,
+  hasSelectionMoved,
+  isAdopted,
+  isSelectionUnopened,
+  listUnopened
+} from "../../flow/state/directions.ts"
 import { aboutFlow, aboutTopic, type Finding, makeFinding } from "../../flow/findings/finding.ts"
 import { indexWriters, makeAdoptionRule, toBothSides } from "../../topics/adoption.ts"
 import { describeWithheld, makeReverseCommand } from "../../topics/withheldTopics.ts"
 import type { CutTopic, ReversalInventory } from "../session/read/reversalInventory.ts"
 import { adviseOnDiverged, reportOtherWriter, reportIrreversible, type SortedTopics, sortTopics } from "./sortTopics.ts"
-import { getTurn, isSelectionUnopened, listAwaitingReplay, listUnopened } from "../../flow/state/turns.ts"
 import { makeCommand } from "../../flow/findings/commandText.ts"
 import { listTopics } from "../../util/plural.ts"
-import { indexOwnership } from "../../topics/ownership.ts"
+import { indexOwnership } from "../../flow/state/ownership.ts"
+import { listAwaitingReplay } from "../../flow/state/flowCommands.ts"
+import { readHistory } from "../../flow/state/topicHistory.ts"
 
 // The findings about what a reversal leaves out.
 
@@ -195,7 +202,7 @@ const planNamedTopics = (situation: Situation, named: ReadonlyArray<string>): To
   const deleted = listDeleted(own).filter((topic) => named.includes(topic))
   const isInUseOnTarget = (topic: string): boolean =>
     deleted.includes(topic) || (hasOppositeSelection(inventory) && !hasLeftTarget) ||
-    (PromotedRecord.list(inventory.records).length > 0 && isUnusedOnSource(inventory, topic))
+    (readHistory(inventory.records).promotions.size > 0 && isUnusedOnSource(inventory, topic))
   const unreversed = toNames(own.promoted.filter(({ kind, name }) => kind === "reversible" && !named.includes(name)))
   const asked = unpaired.filter((topic) => named.includes(topic) && isInUseOnTarget(topic))
   return {

@@ -4,19 +4,19 @@ import { makeCommand } from "../../flow/findings/commandText.ts"
 import type { Cut } from "../../flow/state/cuts.ts"
 import { readCommands } from "../../flow/state/flowCommands.ts"
 import { isPromotedState } from "../../flow/state/topicStates.ts"
-import { DirectionRecord } from "../../flow/state/commandRecords.ts"
-import { TargetIdRecord } from "../../flow/state/topicRecords.ts"
 import { aboutTopic, type Finding, makeFinding, type Remedy } from "../../flow/findings/finding.ts"
 import { indexWriters } from "../../topics/adoption.ts"
 import { listWriters, type OtherFlows, type OtherRoute } from "../../topics/otherFlows.ts"
-import { readIdentities } from "../../topics/topicIds.ts"
 import { adviseFreshCopy, SECOND_FLOW } from "../../topics/withheldTopics.ts"
 import { partitionName } from "../../kafka/wire/partitionName.ts"
 import { isTopicId } from "../../kafka/wire/topicId.ts"
-import type { StoredTopic } from "../../topics/storedTopics.ts"
 import type { CutTopic, ReversalInventory } from "../session/read/reversalInventory.ts"
 import { listTruncations } from "../../differences/onlyCopies.ts"
 import { LAST_REFRESH, makePermission } from "../../topics/permission.ts"
+import type { StoredTopic } from "../../flow/state/identities.ts"
+import { listClosedTopics } from "../../flow/state/directions.ts"
+import { findDirectTargetId } from "../../flow/state/routes.ts"
+import { readHistory } from "../../flow/state/topicHistory.ts"
 
 type Prospect =
   /** The opposite direction can continue at the cut. */
@@ -69,8 +69,8 @@ export const reportOtherWriter = (topic: string, writer: string): Finding => {
  */
 const isOpenedAfterCut = ({ flows }: OtherFlows, route: OtherRoute, cut: Cut | undefined): boolean => {
   const records = flows.find(({ name }) => name === route.flow)?.records
-  const direction = records && DirectionRecord.get(records, [route.target])
-  return direction?.isOpen === true && direction.targetId === cut?.targetId && route.sourceId !== cut.topicId &&
+  const direction = records && readHistory(records).topic(route.target).opened
+  return direction !== undefined && direction.targetId === cut?.targetId && route.sourceId !== cut.topicId &&
     cut.targetOffsets.every((offset, partition) => (direction.partitions[partition]?.targetOffset ?? -1) >= offset)
 }
 
@@ -112,15 +112,14 @@ const reportLostRecords = ({ source, target }: ReversalInventory["flow"], topic:
 const makeAssessor = (inventory: ReversalInventory) => {
   const { cuts, file, flow, incomplete, onSource, onTarget, otherFlows, records } = inventory
   const writers = indexWriters(otherFlows)
-  const identities = readIdentities(records)
+  const history = readHistory(records)
   const may = makePermission(records)
   const truncated = new Set(listTruncations(records).map(({ topicId }) => topicId))
   /** Whether the target topic has all that this source topic retains of what was mirrored, and nothing of a deleted one. */
   const isPair = ({ targetId, topic, topicId }: Cut): boolean =>
-    (TargetIdRecord.get(records, [topic, topicId]) ?? targetId) === targetId &&
+    (findDirectTargetId(records, topic, topicId) ?? targetId) === targetId &&
     !incomplete.has(topic) &&
-    [...identities.get(topic)?.keys() ?? []]
-      .every((id) => id === topicId || TargetIdRecord.get(records, [topic, id]) !== targetId)
+    history.topic(topic).ids.every((id) => id === topicId || findDirectTargetId(records, topic, id) !== targetId)
 
   return ({ source: name, sourceId, target }: StoredTopic): Prospect => {
     const [cut, here, there] = [cuts.get(name), onSource.get(name), onTarget.get(target ?? name)]
@@ -134,7 +133,7 @@ const makeAssessor = (inventory: ReversalInventory) => {
     })
     if (here === undefined) return { kind: "deleted" }
     if (there === undefined) {
-      const wasCreated = (cut ?? TargetIdRecord.get(records, [name, sourceId])) !== undefined
+      const wasCreated = (cut ?? findDirectTargetId(records, name, sourceId)) !== undefined
       if (wasCreated || here.hasHadRecords === "never") return { kind: "deleted" }
       return refuse(`it was promoted before the flow had created it on "${flow.target}"`, {
         text: "To mirror it now, so that you can promote the topic again",
@@ -171,10 +170,10 @@ export const sortTopics = (inventory: ReversalInventory): SortedTopics => {
   const others = current.filter((topic) => !isPromotedState(stateOf(topic)))
   // An earlier `reverse --topic` may have taken all the promoted topics.
   const hasFailedOver = defaultState === "paused" &&
-    (promoted.length > 0 || DirectionRecord.list(records).some(([, { isOpen }]) => !isOpen))
+    (promoted.length > 0 || listClosedTopics(records).length > 0)
   const isLate = (topic: string): boolean => hasFailedOver && stateOf(topic) === "paused" && !begun.has(topic)
   // sync.topic.deletes removes a deleted topic from the stored ones, but leaves its direction open.
-  const open = DirectionRecord.list(records).flatMap(([[topic], { isOpen }]) => isOpen ? [topic] : [])
+  const open = readHistory(records).openDirections.keys()
   const known = new Set([...stored.map(({ source }) => source), ...open])
   return {
     promoted: promoted.map((topic) => ({ name: topic.source, ...assess(topic) })),

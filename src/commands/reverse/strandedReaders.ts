@@ -1,11 +1,11 @@
 /** Finds the groups that stranded records affect. Changes nothing. */
 import { Effect } from "effect"
-import type { Direction } from "../../flow/state/directions.ts"
 import { between, size, subtract } from "../../util/offsetRanges.ts"
 import { partitionNameOf } from "../../kafka/wire/partitionName.ts"
 import type { StrandedPartition } from "./report.ts"
 import type { ConnectedDirection, Reversal } from "./reversal.ts"
 import { readGroups } from "../session/read/flowParts.ts"
+import type { Direction } from "../../flow/state/commandRecords.ts"
 
 /** A group without members, and how many of the new primary's own records it has read in a topic with stranded records. */
 export interface StoppedReader {

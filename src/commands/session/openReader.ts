@@ -6,9 +6,9 @@ import { openReadOnlyControlLog } from "../../flow/control/controlLog.ts"
 import type { FlowReader } from "../../failover/reader.ts"
 import { toKnown, toUnknown } from "../../flow/findings/observed.ts"
 import { groupsOfMirrors } from "../../sync/internalGroups.ts"
-import { listStoredTopics } from "../../topics/storedTopics.ts"
 import { makeOriginTranslation, openGroupPass } from "./offsets/openFlow.ts"
 import { assertSameSource } from "../../topics/sourceCluster.ts"
+import { listStoredTopics } from "../../flow/state/identities.ts"
 
 const makeReader = Effect.fnUntraced(function*(
   config: ResolvedConfig,

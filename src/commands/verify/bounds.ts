@@ -20,7 +20,6 @@ import type { ControlRecords } from "../../flow/control/recordKind.ts"
 import { accountFor } from "../../flow/account.ts"
 import { readPositions } from "../../progress/positions.ts"
 import { sum } from "../../util/sum.ts"
-import { firstOffsetToMirror } from "../../topics/topicIds.ts"
 import { offsetModeOf } from "../../config/offsetMode.ts"
 import { listBegun } from "../../equal/equalFlow.ts"
 import { type EqualPartition, readTargetLogs } from "../../equal/targetLogs.ts"
@@ -40,6 +39,7 @@ import { poll } from "../../kafka/wire/poll.ts"
 import type { FlowSession } from "../session/flowSession.ts"
 import { between, endOf, intersect, type RangeSet } from "../../util/offsetRanges.ts"
 import { readSessionLedger } from "../session/read/flowParts.ts"
+import { firstOffsetToMirror } from "../../flow/state/starts.ts"
 
 // Decides which offsets of a source partition must be on the target, from the flow's group, ledger and control topic.
 //

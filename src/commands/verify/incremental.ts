@@ -12,7 +12,6 @@ import { readFile } from "node:fs/promises"
 import type { ResolvedFlow } from "../../config/types.ts"
 import { fetchInRange, type PartitionRange, type RangeReadOptions } from "../../kafka/group/fetch/rangeReader.ts"
 import type { ControlLog } from "../../flow/control/controlLog.ts"
-import { DirectionRecord } from "../../flow/state/commandRecords.ts"
 import { listCopyChanges } from "../../sync/changedCopies.ts"
 import { between, subtract } from "../../util/offsetRanges.ts"
 import { FetchSizeOnTimeout } from "../../kafka/wire/client/fetchSize.ts"
@@ -39,6 +38,7 @@ import {
   planVerifiedPrefix,
   type VerifiedPrefix
 } from "../../flow/state/comparisons.ts"
+import { readHistory } from "../../flow/state/topicHistory.ts"
 
 type LogPosition = VerifiedPrefix["source"]
 
@@ -145,7 +145,7 @@ export const openPrefixes = Effect.fnUntraced(
     const copyChanges = Map.groupBy(listCopyChanges(records), ({ topic }) => topic)
     const listBasis = (source: ComparedRange, { compacted, hashing, topicId }: TargetRange): ReadonlyArray<unknown> => {
       const ofSource = [source.topicId, source.targetTopic, source.compacted, source.acceptsMissingStart]
-      const history = [source.replay, source.flowStart, DirectionRecord.get(records, [source.topic])?.turn]
+      const history = [source.replay, source.flowStart, readHistory(records).topic(source.topic).direction?.turn]
       const changedAt = copyChanges.get(source.topic)?.map(({ atMs }) => atMs).sort() ?? []
       const ofTarget = [topicId, compacted, hashing, changedAt]
       return [ofSource, history, source.targetClusterId, ofTarget]

@@ -6,11 +6,8 @@ import type { ConnectedFlow } from "../../topics/connectedFlow.ts"
 import type { Cluster, TopicMetadata } from "../../kafka/wire/cluster.ts"
 import { OperationFailed, type WireError } from "../../kafka/wire/errors.ts"
 import { between, contains, firstUncovered, intersect, type RangeSet, size, union } from "../../util/offsetRanges.ts"
-import { findPassedOver, isCutIn, listCurrentCuts, listCutsWithRecords } from "../../flow/state/cuts.ts"
-import { type FlowCommands, readCommands } from "../../flow/state/flowCommands.ts"
-import { findReplay } from "../../flow/state/replays.ts"
+import { isCutIn, listResumedCuts } from "../../flow/state/cuts.ts"
 import type { ControlRecords } from "../../flow/control/recordKind.ts"
-import { PromotedRecord } from "../../flow/state/commandRecords.ts"
 import { type ConfigValues, describeTopicConfigs, valuesOf } from "../../kafka/admin/describeConfigs.ts"
 import { listEndOffsets, listOffsetsAtTime, listStartOffsets } from "../../kafka/admin/listOffsets.ts"
 import type { MirroredTopic } from "../../topics/selectTopics.ts"
@@ -24,18 +21,15 @@ import { needsProvenance } from "../../topics/provenance.ts"
 import { OriginReader } from "../../topics/provenanceHeader.ts"
 import { partitionIndexes, partitionName } from "../../kafka/wire/partitionName.ts"
 import { type IsSharedTarget, watchOtherWriters } from "../../topics/sharedTargets.ts"
-import { listStoredRoutes } from "../../topics/targetIds.ts"
 import { toTargetRanges } from "../../offsets/run.ts"
 import type { Rec } from "../../kafka/wire/batch/records.ts"
 import { wasRecreated } from "../../kafka/wire/topicId.ts"
-import { readIdentities } from "../../topics/topicIds.ts"
 import { listFlowsFeeding, loopsBack } from "../../topics/topology.ts"
 import { EMPTY_CHAIN } from "../../mirror/transforms/chain.ts"
 import { nameBeforeRouting, predictTargetTopic } from "../../mirror/transforms/routed.ts"
 import { awaitSourceBounds, awaitStableEnds, type SourceBounds } from "./bounds.ts"
 import type { Bound, VerifyOptions } from "./options.ts"
 import type { Comparison, MergedSources, ComparedRange, TargetRange } from "./ranges.ts"
-import { findOpenings } from "../../flow/state/directions.ts"
 import { findTopics } from "../../kafka/admin/findTopics.ts"
 import { offsetModeOf } from "../../config/offsetMode.ts"
 import { mayReroute } from "../../config/transforms.ts"
@@ -44,6 +38,7 @@ import type { MapIds } from "../../schemas/idCheck.ts"
 import { toRetention } from "../../differences/retention.ts"
 import { comparesContents, listRepeatable } from "./repeatable.ts"
 import type { makeRunsFinder } from "../session/read/openRuns.ts"
+import { readHistory, type StoredHistory } from "../../flow/state/topicHistory.ts"
 
 type Offsets = ReadonlyMap<string, number>
 
@@ -143,8 +138,7 @@ interface SourceFacts {
   readonly to: (name: string) => number | null
   readonly configs: ConfigsByTopic
   readonly metadata: ReadonlyMap<string, TopicMetadata>
-  readonly skippedIn: FlowCommands["skippedIn"]
-  readonly isRecreated: (topic: MirroredTopic) => boolean
+  readonly history: StoredHistory
   /** Topics whose records came from the target, which has lost them. All are required, whatever their provenance header. */
   readonly deletedOrigins: ReadonlySet<MirroredTopic>
 }
@@ -157,7 +151,8 @@ const planSource = (
 ): ComparedRange => {
   const { chain, clusters, config, flow } = request
   const name = partitionName(topic.source, partition)
-  const copies = findOpenings(request.controlRecords, topic)?.[partition]?.done ?? []
+  const history = facts.history.source(topic)
+  const { otherCopies: copies, replay, skipped } = history.partition(partition)
   const logStart = facts.starts.get(name) ?? 0
   const start = firstUncovered(copies, logStart)
   const required = facts.bounds.required.get(name) ?? { flowStart: 0, to: start, unprocessed: [], backlog: [] }
@@ -166,16 +161,17 @@ const planSource = (
   const from = Math.min(selectedFrom, requiredTo)
   const to = Math.max(from, Math.min(requiredTo, selectedTo))
   const setsProvenance = needsProvenance(config, flow, clusters, topic.source) && !facts.deletedOrigins.has(topic)
-  const recreated = facts.isRecreated(topic)
-  const at = { topic: topic.source, topicId: topic.sourceId, partition }
+  const recreated = history.followsDeletedTopic
   return {
-    ...at,
+    topic: topic.source,
+    topicId: topic.sourceId,
+    partition,
     from,
     to,
     optionalTo: Math.max(to, facts.laterEnds.get(name) ?? start),
     unprocessed: intersect(required.unprocessed, between(from, to)),
     copies,
-    skipped: union(copies, facts.skippedIn(at)),
+    skipped: union(copies, skipped),
     backlog: intersect(required.backlog, between(selectedFrom, selectedTo)),
     logStart: start,
     flowStart: required.flowStart,
@@ -184,7 +180,7 @@ const planSource = (
       (flow.onTargetRecreated === "continue" || flow.onTargetRenamed === "continue"),
     isProgressUnknown: facts.bounds.isProgressUnknown,
     recreated,
-    replay: findReplay(request.controlRecords, at),
+    replay,
     ...interpretConfigs(facts.configs.get(topic.source)),
     leaderEpoch: facts.metadata.get(topic.source)?.partitions[partition]?.leaderEpoch,
     isVerbatim: chain === null && request.mapIds === undefined && comparesContents(flow),
@@ -204,19 +200,6 @@ const planSource = (
         : []),
       ...(recreated ? [`${topic.source} was recreated on the source: records of the old topic are not compared`] : [])
     ]
-  }
-}
-
-/**
- * Tells whether a source topic replaced a deleted one and kept its target topic: the control topic then lists another topic
- * id with the same target name suffix.
- */
-const findRecreated = (controlRecords: ControlRecords): SourceFacts["isRecreated"] => {
-  const identities = readIdentities(controlRecords)
-  return ({ source, sourceId }) => {
-    const ids = identities.get(source)
-    const own = ids?.get(sourceId)
-    return own !== undefined && [...ids ?? []].some(([id, { suffix }]) => id !== sourceId && suffix === own.suffix)
   }
 }
 
@@ -252,20 +235,20 @@ const planTargets = Effect.fnUntraced(function*(
   const targetConfigs = yield* readConfigs(target, topics.map(({ source }) => source), unreadable)
   const revertedConfigs = yield* findRevertedConfigs(request, sourceConfigs, targetConfigs)
   const sources = new Map(mirrored.map((topic) => [topic.target, topic]))
-  const cuts = Map.groupBy(listCurrentCuts(controlRecords), (cut) => cut.target)
+  const history = readHistory(controlRecords)
   const changes = Map.groupBy(listUncomparedChanges(controlRecords), ({ topic }) => topic)
   const ranges = new Map<string, Effect.Effect<TargetRange, WireError>>()
   for (const { partitions, source: topic, sourceId: topicId } of topics) {
     const source = sources.get(topic)
-    const openings = source === undefined ? null : findOpenings(controlRecords, source, topicId)
-    const passedOver = findPassedOver(controlRecords, { name: topic, id: topicId })
-    const cut = cuts.get(topic)?.find((one) => isCutIn(one, { name: topic, id: topicId }))
+    const copy = history.target({ name: topic, id: topicId })
+    const { cut, passedOver } = copy
+    const openings = source === undefined ? [] : copy.listOpeningOffsets(source)
     const [values, reverted] = [targetConfigs.get(topic), cut === undefined ? revertedConfigs.get(topic) : undefined]
     const causes = new Set(cut === undefined ? changes.get(source?.source ?? "")?.map(({ cause }) => cause) : [])
     const configs = interpretConfigs(values && new Map([...values, ...reverted ?? []]))
     for (const partition of partitionIndexes(partitions)) {
       const name = partitionName(topic, partition)
-      const opening = openings?.[partition]?.targetOffset ?? 0
+      const opening = openings[partition] ?? 0
       const from = Math.max(starts.get(name) ?? 0, opening)
       // The records after a promoted topic's cut, and their open transactions, are the clients'.
       const end = cut === undefined ? Infinity : cut.targetOffsets[partition] ?? 0
@@ -303,14 +286,10 @@ const planTargets = Effect.fnUntraced(function*(
 const readFormerCopies = Effect.fnUntraced(
   function*({ allTopics, controlRecords, findRuns, flow }: PlanRequest, targets: ReadonlyMap<string, TopicMetadata>) {
     const current = new Set(allTopics.map(({ source }) => source))
-    const formerNames = new Map(
-      [...readIdentities(controlRecords)].filter(([name]) => !current.has(name))
-        .flatMap(([name, ids]) => [...ids.keys()].map((id) => [id, name] as const))
-    )
     const found = new Map<string, RangeSet | null>()
-    for (const { sourceId, target, targetId } of listStoredRoutes(controlRecords, ["target", "routed"])) {
-      const [topic, copy] = [formerNames.get(sourceId), targets.get(target)]
-      if (topic === undefined || copy === undefined || wasRecreated(targetId, copy.id)) continue
+    for (const { source: topic, sourceId, target, targetId } of readHistory(controlRecords).listFormerRoutes(current)) {
+      const copy = targets.get(target)
+      if (copy === undefined || wasRecreated(targetId, copy.id)) continue
       for (const { partition } of copy.partitions) {
         const name = partitionName(target, partition)
         const at = { topic: target, topicId: copy.id, partition, from: 0 }
@@ -334,9 +313,7 @@ const findOtherWriters = (
   const hasInboundFlow = config.flows.some(({ enabled, target }) =>
     enabled && isSameCluster(config, target, flow.source)
   )
-  const cuts = listCutsWithRecords(controlRecords).filter(({ topic, version }) =>
-    version !== PromotedRecord.get(controlRecords, [topic])
-  )
+  const cuts = listResumedCuts(controlRecords)
   return (
     { partition, topic: targetTopic, topicId: id },
     sources,
@@ -398,8 +375,7 @@ export const planComparison = (request: PlanRequest): Effect.Effect<Plan, WireEr
       to: yield* resolveBound(source, topics, options.to),
       configs,
       metadata: yield* findTopics(source, names),
-      skippedIn: readCommands(request.controlRecords).skippedIn,
-      isRecreated: findRecreated(request.controlRecords),
+      history: readHistory(request.controlRecords),
       deletedOrigins: new Set(yield* findDeletedOrigins(request))
     }
     const sources: Array<ComparedRange> = []

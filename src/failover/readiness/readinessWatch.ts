@@ -12,7 +12,6 @@ import { type PolledControlLog, PROBE } from "../../flow/control/controlLog.ts"
 import type { Leadership } from "../../flow/control/leader.ts"
 import { listTruncations } from "../../differences/onlyCopies.ts"
 import { isDamage } from "../../replay/replaceCopy.ts"
-import { readIdentities } from "../../topics/topicIds.ts"
 import { judgeForFlow } from "../readiness.ts"
 import type { Finding } from "../../flow/findings/finding.ts"
 import {
@@ -39,6 +38,7 @@ import { findOutageStart, OutageSymptoms } from "./outageSymptoms.ts"
 import { TOPIC_REFRESH } from "../../topics/flowTopics.ts"
 import { readStoredVerdict } from "../../flow/state/verdict.ts"
 import { rest } from "../../util/pace.ts"
+import { readIdentities } from "../../flow/state/identities.ts"
 
 /** The first check, also after a command, waits for the sync tasks, whose pending work would be findings. */
 const FIRST_DELAY_MS = 10_000

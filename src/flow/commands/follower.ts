@@ -12,11 +12,11 @@ import { Signal } from "../../util/signal.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
 import type { PolledControlLog } from "../control/controlLog.ts"
-import { ConfirmationRecord, PendingCommandRecord } from "../state/commandRecords.ts"
 import type { ControlRecords } from "../control/recordKind.ts"
 import type { Log } from "../../util/log.ts"
 import { type FlowCommands, readCommands, stopsMore } from "../state/flowCommands.ts"
 import { rest } from "../../util/pace.ts"
+import { listUnconfirmed, planConfirmation } from "../state/confirmations.ts"
 
 const POLL_MS = 2_000
 /** A write to the control topic brings the next poll forward, but not more often than this. */
@@ -93,8 +93,7 @@ export class CommandFollower {
       if (isLate) Deferred.doneUnsafe(abandoned, Effect.void)
     }
     const known = this.#unconfirmed
-    this.#unconfirmed = PendingCommandRecord.list(records).map(([[id]]) => id)
-      .filter((id) => ConfirmationRecord.get(records, [id, processId]) === undefined)
+    this.#unconfirmed = listUnconfirmed(records, processId)
     this.changed.notify()
     if (this.#unconfirmed.some((id) => !known.includes(id))) this.commanded.notify()
   }
@@ -167,7 +166,7 @@ export class CommandFollower {
       if (this.#isOutdated) return yield* ended
       const ids = this.#unconfirmed
       if (ids.length > 0) yield* this.#changes.withPermits(CHANGE_PERMITS)(Effect.void)
-      yield* controlLog.write(ids.map((id) => ConfirmationRecord.make([id, processId], true)))
+      yield* controlLog.write(ids.map((id) => planConfirmation(id, processId)))
       if (this.#unconfirmed === ids) this.#unconfirmed = []
       yield* Effect.raceFirst(this.#written.next, rest(POLL_MS))
     })

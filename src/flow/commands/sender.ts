@@ -16,12 +16,12 @@ import { nowMs } from "../../kafka/wire/retry.ts"
 import type { TargetClusters } from "../connect.ts"
 import { type ControlLog, makeControlLog } from "../control/controlLog.ts"
 import { leaderGroupId } from "../control/leader.ts"
-import { findVersion, listObsoleteVersions, proposeVersion } from "../control/orderedRecords.ts"
+import { findVersion, proposeVersion } from "../control/orderedRecords.ts"
 import { type FlowProcess, listProcesses } from "../control/otherProcesses.ts"
-import { ConfirmationRecord, PendingCommandRecord } from "../state/commandRecords.ts"
 import type { ControlRecord, ControlRecords } from "../control/recordKind.ts"
 import { plainError } from "../../util/plainError.ts"
 import { pollForResult } from "../../kafka/wire/poll.ts"
+import { isConfirmedBy, listFinishedCommands, planConfirmationRequest } from "../state/confirmations.ts"
 
 /** A command was refused, or could not be completed. */
 export class CommandError extends plainError("CommandError") {}
@@ -44,8 +44,6 @@ const POLL_MS = 200
 const CONFIRM_TIMEOUT_MS = 90_000
 /** How long a process may take to notice a command and finish its transactions. */
 const UNCONFIRMED_WAIT_MS = 8_000
-/** A pending record of this age was left by an interrupted command. */
-const ABANDONED_MS = 600_000
 const MAX_NAMED = 5
 
 /** A random id for a command or a process. */
@@ -59,23 +57,6 @@ const mustConfirm = ({ reach }: FlowProcess): boolean =>
 
 export const nameProcesses = (processes: ReadonlyArray<FlowProcess>): string =>
   listFirst(processes.map(({ who }) => who), MAX_NAMED, "; ")
-
-/** Tombstones for the bookkeeping of the command `id` and of abandoned ones. */
-export const listFinishedCommands = (
-  records: ControlRecords,
-  id: string | null,
-  atMs: number
-): ReadonlyArray<ControlRecord> => {
-  const isOver = (other: string): boolean =>
-    other === id || atMs - (PendingCommandRecord.get(records, [other]) ?? 0) > ABANDONED_MS
-  return [
-    ...listObsoleteVersions(records),
-    ...PendingCommandRecord.list(records).flatMap(([key]) =>
-      isOver(key[0]) ? [PendingCommandRecord.tombstone(key)] : []
-    ),
-    ...ConfirmationRecord.list(records).flatMap(([key]) => isOver(key[0]) ? [ConfirmationRecord.tombstone(key)] : [])
-  ]
-}
 
 /** A flow continues without its control topic. A command must not. */
 const assertUsable = (controlLog: ControlLog): Effect.Effect<void, CommandError> =>
@@ -136,8 +117,7 @@ export const openSender = Effect.fnUntraced(function*(
         return { processes: [], warnings: [warning] }
       }
       const records = yield* read
-      const hasConfirmed = (one: FlowProcess): boolean =>
-        ConfirmationRecord.get(records, [id, one.id ?? ""]) !== undefined
+      const hasConfirmed = (one: FlowProcess): boolean => isConfirmedBy(records, id, one.id ?? "")
       const waiting = running.filter((one) => mustConfirm(one) && !hasConfirmed(one))
       if (waiting.length === 0) return { processes: running.filter(hasConfirmed).map(({ who }) => who), warnings: [] }
       if ((yield* nowMs) > deadline) {
@@ -162,7 +142,7 @@ export const openSender = Effect.fnUntraced(function*(
     yield* assertSupported
     const id = yield* makeRandomId
     const atMs = yield* Clock.currentTimeMillis
-    yield* write([...records, PendingCommandRecord.make([id], atMs)])
+    yield* write([...records, planConfirmationRequest(id, atMs)])
     const result: SendResult = yield* awaitConfirmations(id)
     yield* Effect.ignore(controlLog.write(listFinishedCommands(controlLog.cached(), id, atMs)))
     return result

@@ -28,9 +28,8 @@ import { splitIntoChunks } from "../../kafka/admin/chunkRequests.ts"
 import { isRetriable, nowMs } from "../../kafka/wire/retry.ts"
 import { isTopicId, wasRecreated } from "../../kafka/wire/topicId.ts"
 import type { Log } from "../../util/log.ts"
-import { ControlCache } from "./orderedRecords.ts"
+import { ControlCache, isProposal } from "./orderedRecords.ts"
 import type { ControlRecord, ControlRecords } from "./recordKind.ts"
-import { VersionRecord } from "./controlRecords.ts"
 
 export interface ControlLog {
   /** The cached records; sends no request. */
@@ -369,8 +368,7 @@ class ControlTopic {
     return Effect.gen({ self: this }, function*() {
       if (this.#position.next < 0) yield* this.#attempt("read", this.#refresh(true))
       const isWritten = !this.#problems.has("read") && (yield* this.#attempt("write", this.#append(entries)))
-      // Only the log shows which proposal came first.
-      const kept = entries.filter(([key, value]) => value === null || !VersionRecord.isKey(key))
+      const kept = entries.filter((entry) => !isProposal(entry))
       this.#cache(kept)
       if (!isWritten) kept.forEach(([key, value]) => this.#unwritten.set(key, value))
       else if (this.#unwritten.size === 0) this.#problems.delete("write")

@@ -6,8 +6,23 @@
  * A version holds every record that any command has ordered, so older versions can be deleted. Its records override plain
  * ones with the same key, which commands also write because earlier releases read only those. Pure.
  */
-import type { ControlRecord, ControlRecords } from "./recordKind.ts"
-import { VersionRecord } from "./controlRecords.ts"
+import { Schema } from "effect"
+import { type ControlRecord, type ControlRecords, defineKind, untilDeleted } from "./recordKind.ts"
+import { json, Text, TwoParts } from "./fields.ts"
+
+/** [version, command id]: a proposed version of the ordered records. */
+export const VersionRecord = defineKind(
+  "version",
+  TwoParts,
+  json(Schema.Struct({
+    commands: Schema.Array(Text),
+    records: Schema.Array(Schema.Tuple([Text, Schema.NullOr(Text)]))
+  })),
+  untilDeleted("command")
+)
+
+/** Only the log shows which proposal came first, so a writer must not cache its own. */
+export const isProposal = ([key, value]: ControlRecord): boolean => value !== null && VersionRecord.isKey(key)
 
 /** How many commands a version names, so that one can tell that it won even if others have followed. */
 const KEPT_COMMANDS = 16

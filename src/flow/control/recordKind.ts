@@ -108,3 +108,5 @@ export const defineKind = <Key extends ReadonlyArray<string>, Value>(
   definedKinds.push({ lifetime, listKeys: (records) => kind.list(records).map(([key]) => [encodeKey(key), key]) })
   return kind
 }
+
+export type ValueOf<Kind extends { readonly get: (...args: never) => unknown }> = NonNullable<ReturnType<Kind["get"]>>

@@ -1,7 +1,9 @@
-/** The control records of operators' commands. */
+/** The control records of operators' commands. Only the views in this folder read and write them. */
 import { Schema } from "effect"
+import type { RangeSet } from "../../util/offsetRanges.ts"
 import { json, Text, OnePart, TwoParts, FourParts, Flag, Offsets, KnownOffsets, Ranges } from "../control/fields.ts"
-import { defineKind, untilDeleted, withFlow } from "../control/recordKind.ts"
+import { defineKind, untilDeleted, type ValueOf, withFlow } from "../control/recordKind.ts"
+import type { SourcePartition } from "../../kafka/wire/partitionName.ts"
 
 /** [] for the whole flow, or [source topic], which overrides it: whether an operator has paused it. */
 export const PauseRecord = defineKind(
@@ -133,8 +135,32 @@ export const ReplayStartRecord = defineKind(
   withFlow("topic")
 )
 
-/** [command id]: a command waits for the processes to confirm the records before this one. The value is its start time. */
-export const PendingCommandRecord = defineKind("command", OnePart, json(Schema.Number), untilDeleted("command"))
+export type Direction = ValueOf<typeof DirectionRecord>
+export type StoredRequest = ValueOf<typeof ReplayRecord>
+export type ReplayStart = ValueOf<typeof ReplayStartRecord>
 
-/** [command id, process id]: the process has applied the operator's command. */
-export const ConfirmationRecord = defineKind("confirmed", TwoParts, Flag, untilDeleted("command"))
+/** For each cluster, the offset below which its partition may have records that the other cluster never got. */
+export interface UnsharedEnds {
+  readonly source: number
+  readonly target: number
+}
+
+/** Where a direction began in one partition. */
+export interface Opening {
+  /** The source offsets that it does not copy: the other direction's copies, and all before them. */
+  readonly done: RangeSet
+  /** Its copies are at this target offset or later. */
+  readonly targetOffset: number
+  /** The source offsets from the first record that it had to copy to the log's end at that time. */
+  readonly backlog?: { readonly from: number; readonly to: number }
+  readonly unshared?: UnsharedEnds
+  /** The target had deleted the records below this offset when its clients left it, in a planned promotion. */
+  readonly targetStart?: number
+  /** The target's log start offset when `reverse` opened this direction, if that was higher. */
+  readonly startAtOpening?: number
+}
+
+export interface ReusedOffsets extends SourcePartition {
+  /** The first offset that the source has lost. */
+  readonly from: number
+}

@@ -4,13 +4,11 @@
  * selection adopts new topics (topics/adoption.ts). Pure.
  */
 import type { ResolvedFlow } from "../../config/types.ts"
-import { endOf, type RangeSet } from "../../util/offsetRanges.ts"
+import { between, size, subtract } from "../../util/offsetRanges.ts"
 import { wasRecreated } from "../../kafka/wire/topicId.ts"
-import type { ControlRecords } from "../control/recordKind.ts"
-import { DirectionRecord, SelectionRecord } from "./commandRecords.ts"
-import { SourceTopicRecord } from "../control/controlRecords.ts"
-
-export type Direction = NonNullable<ReturnType<typeof DirectionRecord.get>>
+import type { ControlRecord, ControlRecords } from "../control/recordKind.ts"
+import { type Direction, DirectionRecord, type Opening, SelectionRecord } from "./commandRecords.ts"
+import { type SourceRef, SourceTopicRecord } from "./topicRecords.ts"
 
 /** Whether new topics belong to this direction. */
 export const hasSelection = ({ reverses }: Pick<ResolvedFlow, "reverses">, records: ControlRecords): boolean =>
@@ -37,42 +35,60 @@ export const isAdopted = (records: ControlRecords, topic: string): boolean =>
 export const listClosedTopics = (records: ControlRecords): ReadonlyArray<string> =>
   DirectionRecord.list(records).flatMap(([[topic], { isOpen }]) => isOpen ? [] : [topic])
 
-/** For each cluster, the offset below which its partition may have records that the other cluster never got. */
-export interface UnsharedEnds {
-  readonly source: number
-  readonly target: number
-}
-
-/** Where a direction began in one partition. */
-export interface Opening {
-  /** The source offsets that it does not copy: the other direction's copies, and all before them. */
-  readonly done: RangeSet
-  /** Its copies are at this target offset or later. */
-  readonly targetOffset: number
-  /** The source offsets from the first record that it had to copy to the log's end at that time. */
-  readonly backlog?: { readonly from: number; readonly to: number }
-  readonly unshared?: UnsharedEnds
-  /** The target had deleted the records below this offset when its clients left it, in a planned promotion. */
-  readonly targetStart?: number
-  /** The target's log start offset when `reverse` opened this direction, if that was higher. */
-  readonly startAtOpening?: number
-}
-
-/** Releases up to 0.8.0 did not store these, so every record from before the opening may exist only once. */
-export const findUnsharedEnds = ({ done, targetOffset, unshared }: Opening): UnsharedEnds =>
-  unshared ?? { source: endOf(done), target: targetOffset }
-
 /**
  * Returns the topic's openings by partition, or null if `reverse` has not opened it. A topic that was recreated, or that is
  * copied from its beginning, has none.
  */
 export const findOpenings = (
   records: ControlRecords,
-  { source, sourceId }: { readonly source: string; readonly sourceId: string },
+  { source, sourceId }: SourceRef,
   targetId?: string
 ): ReadonlyArray<Opening> | null => {
   const direction = DirectionRecord.get(records, [source])
   if (direction?.isOpen !== true || direction.partitions.length === 0) return null
   const isSamePair = !wasRecreated(direction.topicId, sourceId) && !wasRecreated(direction.targetId, targetId ?? "")
   return isSamePair ? direction.partitions : null
+}
+
+/** A change closes one of the two directions first, so that one has the higher turn. */
+export interface BothDirections {
+  /** Of the direction that closes. */
+  readonly records: ControlRecords
+  readonly oppositeRecords: ControlRecords
+}
+
+/** How often `reverse` has turned the topic. */
+export const getTurn = (records: ControlRecords, topic: string): number =>
+  DirectionRecord.get(records, [topic])?.turn ?? 0
+
+export const getLastTurn = ({ oppositeRecords, records }: BothDirections, topic: string): number =>
+  Math.max(getTurn(records, topic), getTurn(oppositeRecords, topic))
+
+export const getSelectionTurn = (records: ControlRecords): number => SelectionRecord.get(records, [])?.turn ?? 0
+
+/** The topics that are closed in this direction, but not yet open in the opposite one. */
+export const listUnopened = ({ oppositeRecords, records }: BothDirections): ReadonlyMap<string, Direction> =>
+  new Map(
+    DirectionRecord.list(records).map(([[topic], direction]) => [topic, direction] as const)
+      .filter(([topic, { isDropped, isOpen, turn }]) => !isOpen && !isDropped && turn > getTurn(oppositeRecords, topic))
+  )
+
+export const isSelectionUnopened = ({ oppositeRecords, records }: BothDirections): boolean =>
+  SelectionRecord.get(records, [])?.isOpen === false && getSelectionTurn(records) > getSelectionTurn(oppositeRecords)
+
+/** How many of a partition's offsets below `offset` the direction has to copy. The source's clients have written those. */
+export const countOwnOffsets = (opening: Opening | undefined, offset: number): number =>
+  size(subtract(between(opening?.backlog?.from ?? 0, offset), opening?.done ?? []))
+
+/** The record holds all that the opposite direction needs to open the topic. */
+export const planClosing = (topic: string, direction: Direction): ControlRecord =>
+  DirectionRecord.make([topic], direction)
+
+export const planSelectionMove = (turn: number, isOpen: boolean): ControlRecord =>
+  SelectionRecord.make([], { turn, isOpen })
+
+/** `reverse` has started the topic's new copy. */
+export const planEndOfWait = (records: ControlRecords, topic: string): ReadonlyArray<ControlRecord> => {
+  const direction = DirectionRecord.get(records, [topic])
+  return direction === undefined ? [] : [DirectionRecord.make([topic], { ...direction, awaitsReplay: false })]
 }

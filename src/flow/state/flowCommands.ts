@@ -1,21 +1,23 @@
-/** What operators have commanded for a flow, read from its control records. Pure. */
+/** What operators have commanded for a flow: the topics' states, the moved groups and the skipped records. Pure. */
 import { EMPTY, type RangeSet, rangeSet } from "../../util/offsetRanges.ts"
 import type { SourcePartition } from "../../kafka/wire/partitionName.ts"
 import { wasRecreated } from "../../kafka/wire/topicId.ts"
-import { findVersion } from "../control/orderedRecords.ts"
 import type { ControlRecord, ControlRecords, RecordKind } from "../control/recordKind.ts"
 import {
+  type Direction,
+  DirectionRecord,
+  MovedGroupRecord,
   PauseRecord,
   PromotedRecord,
-  DirectionRecord,
   ReplayRecord,
+  type ReusedOffsets,
   SelectionRecord,
   SkipRecord,
   StrandedRecord
 } from "./commandRecords.ts"
 import { type LifecycleState, nextState, permits, type StateCommand, type TopicAction } from "./topicStates.ts"
-import { listClosedTopics } from "./directions.ts"
-import { readMovedGroups } from "./movedGroups.ts"
+import { type BothDirections, getTurn, listClosedTopics } from "./directions.ts"
+import { SourceTopicRecord } from "./topicRecords.ts"
 
 export interface FlowCommands {
   /** The state of the topics that no command has named, including those that appear later. */
@@ -46,6 +48,26 @@ const readSkips = (records: ControlRecords): Pick<FlowCommands, "skipCount" | "s
       return own === undefined ? EMPTY : rangeSet(own.map(([, , , at]) => ({ first: Number(at), last: Number(at) })))
     }
   }
+}
+
+/** By partition: the group's last offset on the source, or null if it had none. */
+export type LastOffsets = ReadonlyArray<number | null>
+
+/** By group id and source topic: the groups that `promote --group` has moved ahead of their topics. A reversal ends a move. */
+export type MovedGroups = ReadonlyMap<string, ReadonlyMap<string, LastOffsets>>
+
+export const readMovedGroups = (records: ControlRecords): MovedGroups => {
+  const moved = new Map<string, Map<string, LastOffsets>>()
+  for (const [[group, topic], { offsets, turn }] of MovedGroupRecord.list(records)) {
+    if (turn === getTurn(records, topic)) moved.set(group, (moved.get(group) ?? new Map()).set(topic, offsets))
+  }
+  return moved
+}
+
+/** Whether the group was moved in this topic, which has been reversed since. Group sync then writes its offsets again. */
+export const hasMoveEnded = (records: ControlRecords, group: string, topic: string): boolean => {
+  const move = MovedGroupRecord.get(records, [group, topic])
+  return move !== undefined && move.turn !== getTurn(records, topic)
 }
 
 export const readCommands = (records: ControlRecords): FlowCommands => {
@@ -127,11 +149,76 @@ export const planStates = (
   return isWholeFlow ? [isFlowPaused ? PauseRecord.make([], true) : PauseRecord.tombstone([]), ...changes] : changes
 }
 
-/** Returns a test for topics that an earlier release has paused. Its `promote` stored nothing else, so they may be promoted. */
-export const findEarlierPauses = (records: ControlRecords): (topic: string) => boolean => {
-  const ordered = new Set(findVersion(records).records.map(([key]) => key))
-  return (topic) => {
-    const key = PauseRecord.get(records, [topic]) === undefined ? [] as const : [topic] as const
-    return PauseRecord.get(records, key) === true && !ordered.has(PauseRecord.tombstone(key)[0])
-  }
+/** The topics that are open in the opposite direction, but whose new copy has not been started. */
+export const listAwaitingReplay = (
+  { oppositeRecords }: Pick<BothDirections, "oppositeRecords">
+): ReadonlyArray<string> => {
+  const { stateOf } = readCommands(oppositeRecords)
+  return DirectionRecord.list(oppositeRecords)
+    .flatMap(([[topic], { awaitsReplay }]) => awaitsReplay === true && stateOf(topic) === "paused" ? [topic] : [])
 }
+
+/** A promotion of the whole flow has paused the topics that appear later. The known ones that pass the test keep their state. */
+export const planUnpausing = (
+  records: ControlRecords,
+  keepsState: (topic: string) => boolean
+): ReadonlyArray<ControlRecord> => {
+  if (PauseRecord.get(records, []) !== true) return []
+  const { may } = readCommands(records)
+  const stopped = SourceTopicRecord.list(records).map(([[topic]]) => topic)
+    .filter((topic) => keepsState(topic) && !may("records", topic))
+  return [...stopped.map((topic) => PauseRecord.make([topic], true)), PauseRecord.tombstone([])]
+}
+
+export interface OpeningTopic {
+  readonly topic: string
+  /** As the opposite direction has closed it. */
+  readonly direction: Direction
+  /** The topic opens paused. */
+  readonly awaitsReplay: boolean
+}
+
+/** Opens topics in this direction. Of two records with one key, the later counts. */
+export const planOpenTopics = (
+  records: ControlRecords,
+  topics: ReadonlyArray<OpeningTopic>,
+  version: number
+): ReadonlyArray<ControlRecord> => [
+  ...planStates(records, { command: "open", topics: topics.map(({ topic }) => topic), isWholeFlow: false }, version),
+  ...topics.filter(({ awaitsReplay }) => awaitsReplay).map(({ topic }) => PauseRecord.make([topic], true)),
+  ...topics.map(({ awaitsReplay, direction, topic }) =>
+    DirectionRecord.make([topic], { ...direction, isOpen: true, awaitsReplay })
+  )
+]
+
+/** Neither direction has the topic any more, so a later one of its name is new. */
+export const planAbandonment = (topic: string): ReadonlyArray<ControlRecord> =>
+  [DirectionRecord, PromotedRecord, StrandedRecord, PauseRecord].map((kind) => kind.tombstone([topic]))
+
+export const planGroupMove = (
+  records: ControlRecords,
+  group: string,
+  topic: string,
+  offsets: LastOffsets
+): ControlRecord => MovedGroupRecord.make([group, topic], { turn: getTurn(records, topic), offsets })
+
+/** Ends all moves of these groups. */
+export const planGroupReturn = (records: ControlRecords, groups: ReadonlySet<string>): ReadonlyArray<ControlRecord> =>
+  MovedGroupRecord.list(records).flatMap(([key]) => groups.has(key[0]) ? [MovedGroupRecord.tombstone(key)] : [])
+
+export const planSkippedRecord = ({ partition, topic, topicId }: SourcePartition, offset: number): ControlRecord =>
+  SkipRecord.make([topic, topicId, String(partition), String(offset)], true)
+
+/** A skip names a record that the source has lost, and would leave out the one that replaces it. */
+export const planSkipRemovals = (
+  records: ControlRecords,
+  reused: ReadonlyArray<ReusedOffsets>
+): ReadonlyArray<ControlRecord> =>
+  SkipRecord.list(records).flatMap(([key]) => {
+    const [topic, topicId, partition, offset] = key
+    const isReused = reused.some((at) =>
+      at.topic === topic && !wasRecreated(topicId, at.topicId) && at.partition === Number(partition) &&
+      at.from <= Number(offset)
+    )
+    return isReused ? [SkipRecord.tombstone(key)] : []
+  })

@@ -6,13 +6,15 @@ import { partitionIndexes, type SourcePartition } from "../../kafka/wire/partiti
 import { between, intersect, type RangeSet, size, subtract, union } from "../../util/offsetRanges.ts"
 import { pluralize } from "../../util/plural.ts"
 import { isTopicId } from "../../kafka/wire/topicId.ts"
-import type { ControlRecords } from "../control/recordKind.ts"
-import { ReplayClaimRecord, ReplayRecord, ReplayStartRecord } from "./commandRecords.ts"
+import type { ControlRecord, ControlRecords } from "../control/recordKind.ts"
+import {
+  ReplayClaimRecord,
+  ReplayRecord,
+  type ReplayStart,
+  ReplayStartRecord,
+  type StoredRequest
+} from "./commandRecords.ts"
 import { readCommands } from "./flowCommands.ts"
-
-type ValueOf<Kind extends { readonly get: (...args: never) => unknown }> = NonNullable<ReturnType<Kind["get"]>>
-
-type StoredRequest = ValueOf<typeof ReplayRecord>
 
 /** The latest replay of a source partition. */
 export interface Replay extends StoredRequest {
@@ -20,7 +22,7 @@ export interface Replay extends StoredRequest {
   readonly topicId: string
   readonly partition: number
   /** Null until a process has started the replay. */
-  readonly start: ValueOf<typeof ReplayStartRecord> | null
+  readonly start: ReplayStart | null
 }
 
 export const replayKey = ({ partition, topic, topicId }: SourcePartition): readonly [string, string] => [
@@ -28,7 +30,10 @@ export const replayKey = ({ partition, topic, topicId }: SourcePartition): reado
   String(partition)
 ]
 
-export const replayStartKey = ({ generation, partition, topicId }: Replay): readonly [string, string, string] => [
+/** One generation of a source partition, which is named as in the ledger. */
+type ReplayRef = Pick<Replay, "generation" | "partition" | "topicId">
+
+export const replayStartKey = ({ generation, partition, topicId }: ReplayRef): readonly [string, string, string] => [
   topicId,
   String(partition),
   String(generation)
@@ -51,16 +56,23 @@ export const findReplay = (records: ControlRecords, at: SourcePartition): Replay
   return requested === undefined ? null : toReplay(records, key, requested)
 }
 
+/** Where a replay has started, even if a later one has followed it. */
+export const findReplayStart = (records: ControlRecords, replay: ReplayRef): ReplayStart | undefined =>
+  ReplayStartRecord.get(records, replayStartKey(replay))
+
+/** Only the latest request and the one that it has replaced are stored. */
+export const findReplayRequest = (records: ControlRecords, { generation, partition, topicId }: ReplayRef) => {
+  const latest = ReplayRecord.get(records, [topicId, String(partition)])
+  return [latest, latest?.replaced].find((one) => one?.generation === generation)
+}
+
+/** Changes whenever a replay of one of these topics is requested or cancelled. They are named as in the ledger. */
+export const summarizeRequests = (records: ControlRecords, topicIds: ReadonlySet<string>): string =>
+  ReplayRecord.list(records).filter(([[id]]) => topicIds.has(id)).map((one) => JSON.stringify(one)).sort().join()
+
 /** 0 if none of the partitions was replayed. */
 export const findLastGeneration = (records: ControlRecords, partitions: ReadonlyArray<SourcePartition>): number =>
   Math.max(0, ...partitions.map((at) => findReplay(records, at)?.generation ?? 0))
-
-/** A replay and those before it. Earlier releases stored only the latest. */
-export const listReplayHistory = (latest: StoredRequest | null): NonNullable<StoredRequest["earlier"]> => {
-  if (latest === null) return []
-  const { earlier, from, generation } = latest
-  return [...earlier ?? (generation > 1 ? [{ generation: generation - 1, from: null }] : []), { generation, from }]
-}
 
 export const listReplays = (records: ControlRecords): ReadonlyArray<Replay> =>
   ReplayRecord.list(records).map(([key, requested]) => toReplay(records, key, requested))
@@ -120,3 +132,27 @@ export const describeNotReplayed = (name: string, from: number, to: number): str
   `${name}: the source deleted offsets ${from} to ${
     to - 1
   } during the replay. They were mirrored before it, but some may get no new copy`
+
+/** `obsolete` is an earlier replay to which no cancellation can return any more. */
+export const planReplayRequest = (
+  at: SourcePartition,
+  request: StoredRequest,
+  obsolete: Pick<StoredRequest, "generation"> | null
+): ReadonlyArray<ControlRecord> => [
+  ReplayRecord.make(replayKey(at), request),
+  ...obsolete === null ? [] : [ReplayStartRecord.tombstone([...replayKey(at), String(obsolete.generation)])]
+]
+
+/** Of the records of `planReplayRequest`, those that must be ordered (control/orderedRecords.ts). */
+export const selectRequests = (changes: ReadonlyArray<ControlRecord>): ReadonlyArray<ControlRecord> =>
+  changes.filter(([key]) => ReplayRecord.isKey(key))
+
+/** Returns to the replay that this one has replaced, if there was one. */
+export const planCancellation = (at: SourcePartition, { replaced = null }: Replay): ControlRecord =>
+  replaced === null ? ReplayRecord.tombstone(replayKey(at)) : ReplayRecord.make(replayKey(at), replaced)
+
+export const planReplayClaim = ({ generation, partition, topicId }: Replay): ControlRecord =>
+  ReplayClaimRecord.make([topicId, String(partition)], generation)
+
+export const planReplayStart = (replay: Replay, start: ReplayStart): ControlRecord =>
+  ReplayStartRecord.make(replayStartKey(replay), start)

@@ -1,12 +1,12 @@
 /** The control records of source gaps. A partition keeps its latest gap of each kind, so their size is bounded. Pure. */
 import { Schema } from "effect"
-import type { SourcePartition } from "../../kafka/wire/partitionName.ts"
+import { partitionNames, type SourcePartition } from "../../kafka/wire/partitionName.ts"
 import { type ControlRecord, type ControlRecords, defineKind, withFlow, withTopic } from "../control/recordKind.ts"
-import { PromotedRecord, StrandedRecord } from "./commandRecords.ts"
+import { PromotedRecord, type ReusedOffsets, StrandedRecord } from "./commandRecords.ts"
 import { between, type RangeSet, union } from "../../util/offsetRanges.ts"
-import { findOpenings } from "./directions.ts"
+import { findOpenings, getTurn } from "./directions.ts"
 import { findReplay, mirroredBefore } from "./replays.ts"
-import { getTurn } from "./turns.ts"
+import { LogStartsRecord, type SourceRef } from "./topicRecords.ts"
 
 const { fromJsonString: json, String: Text } = Schema
 
@@ -87,7 +87,7 @@ export const keepTruncations = (
   return earlier.length === 0 ? {} : { earlier }
 }
 
-export const toGapRecord = ({ kind, partition, topic, topicId, ...value }: StoredGap): ControlRecord =>
+export const planGap = ({ kind, partition, topic, topicId, ...value }: StoredGap): ControlRecord =>
   SourceGapRecord.make([topic, topicId, String(partition), kind], value)
 
 /** Without the gaps from before a topic's last `reverse`: both clusters lack those records. */
@@ -95,6 +95,66 @@ export const listStoredGaps = (records: ControlRecords): ReadonlyArray<StoredGap
   SourceGapRecord.list(records)
     .map(([[topic, topicId, partition, kind], gap]) => ({ ...gap, topic, topicId, partition: Number(partition), kind }))
     .filter(({ topic, turn }) => turn === getTurn(records, topic))
+
+export const planRefutedGap = ({ partition, topic, topicId }: SourcePartition, kind: LossKind): ControlRecord =>
+  SourceGapRecord.tombstone([topic, topicId, String(partition), kind])
+
+// The offsets from which a deletion is a gap (gaps/logStartCheck.ts).
+
+/** By partition: the log start offset that the flow has accounted for. Undefined until it has checked the topic. */
+export const findLogStarts = (records: ControlRecords, { source, sourceId }: SourceRef) =>
+  LogStartsRecord.get(records, [source, sourceId])
+
+/** Null if the topic has no record, or the offset was unknown. A partition that was added later has no entry, and began at 0. */
+const findStoredOffset = (offsets: ReadonlyArray<number | null> | undefined, partition: number): number | null =>
+  offsets === undefined || offsets[partition] === null ? null : offsets[partition] ?? 0
+
+export const findFirstLogStart = (
+  records: ControlRecords,
+  { partition, topic, topicId }: SourcePartition
+): number | null => findStoredOffset(LogStartsRecord.get(records, [topic, topicId]), partition)
+
+/** The first offset to compare with the ledger: 0 in a partition that was added later. Null if an earlier release stored none. */
+export const readBaseline = (
+  records: ControlRecords,
+  { partition, topic, topicId }: SourcePartition
+): number | null => {
+  const baseline = findStoredOffset(GapBaselineRecord.get(records, [topic, topicId]), partition)
+  if (baseline === null) return null
+  return Math.max(baseline, findLogStarts(records, { source: topic, sourceId: topicId })?.[partition] ?? 0)
+}
+
+export const planAccountedStarts = (
+  { source, sourceId }: SourceRef,
+  offsets: ReadonlyArray<number | null>
+): ControlRecord => LogStartsRecord.make([source, sourceId], offsets)
+
+/** Completes the topics' baselines. `starts` has the log start offsets by partition name. */
+export const planBaselines = (
+  records: ControlRecords,
+  topics: ReadonlyArray<SourceRef & { readonly partitions: number }>,
+  starts: ReadonlyMap<string, number>
+): ReadonlyArray<ControlRecord> =>
+  topics.flatMap(({ partitions, source, sourceId }) => {
+    const stored = GapBaselineRecord.get(records, [source, sourceId])
+    if (stored?.includes(null) === false) return []
+    const offsets = partitionNames(source, partitions).map((name, n) => stored?.[n] ?? starts.get(name) ?? null)
+    return [GapBaselineRecord.make([source, sourceId], offsets)]
+  })
+
+export const planLowerLogStarts = (
+  records: ControlRecords,
+  reused: ReadonlyArray<ReusedOffsets>
+): ReadonlyArray<ControlRecord> =>
+  [LogStartsRecord, GapBaselineRecord].flatMap((kind) =>
+    kind.list(records).flatMap(([key, starts]) => {
+      const own = reused.filter(({ topic, topicId }) => topic === key[0] && topicId === key[1])
+      const lowered = starts.map((start, partition) =>
+        start && Math.min(start, own.find((at) => at.partition === partition)?.from ?? start)
+      )
+      return lowered.join() === starts.join() ? [] : [kind.make(key, lowered)]
+    })
+  )
 
 // How a failover or an accepted gap changes the meaning of offsets that the source has deleted before the flow read them.
 

@@ -1,23 +1,33 @@
 /**
- * The control records about which topics a flow mirrors, to which target topics, and from which offsets.
+ * The control records about which topics a flow mirrors, to which target topics, and from which offsets. Only the views in this folder
+ * read and write them.
  *
  * Each comment begins with the parts of the record's key, in brackets.
  */
 import { Schema } from "effect"
 import { json, Text, OnePart, TwoParts, Flag, Offsets, KnownOffsets } from "../control/fields.ts"
-import { defineKind, untilDeleted, withFlow, withTopic } from "../control/recordKind.ts"
+import { defineKind, untilDeleted, type ValueOf, withFlow, withTopic } from "../control/recordKind.ts"
 import { TARGET_USES } from "./topicStates.ts"
+
+/**
+ * [source topic, its id]: the suffix of its target topic ("" or ".2"), and the id of the cluster that had it. `isKept`: the topic
+ * was deleted, and deletion sync has decided to keep its copy.
+ */
+export const SourceTopicRecord = defineKind(
+  "topic",
+  TwoParts,
+  json(Schema.Struct({ suffix: Text, cluster: Schema.optionalKey(Text), isKept: Schema.optionalKey(Schema.Boolean) })),
+  withTopic("source topic id", 1)
+)
+
+/** [source topic]: it is named like a heartbeat topic, but is an application's (topics/applicationTopics.ts). */
+export const ApplicationTopicRecord = defineKind("application-topic", OnePart, Flag, withTopic("source topic", 0))
+
+/** [group id]: the ledger has tracked this source group. */
+export const LedgerGroupRecord = defineKind("ledger-group", OnePart, Flag, untilDeleted("group"))
 
 /** [source topic]: it is a replica of a topic on the target, and stays one after that topic is deleted. */
 export const RemoteTopicRecord = defineKind("remote", OnePart, Flag, withFlow("topic"))
-
-/** [target topic]: it is a prefixed copy of these topics, oldest first. `cluster` and `id` are their cluster id and topic id. */
-export const TopicOriginsRecord = defineKind(
-  "origins",
-  OnePart,
-  json(Schema.Array(Schema.Struct({ cluster: Text, topic: Text, id: Text }))),
-  withTopic("target topic", 0)
-)
 
 /** [target topic]: this flow created it, with this topic id. */
 export const CreatedTopicRecord = defineKind("made", OnePart, Text, withTopic("target topic", 0))
@@ -85,24 +95,6 @@ export const TargetNamesRecord = defineKind(
   withTopic("source topic id", 1)
 )
 
-const ConfigState = Schema.Struct({ value: Schema.NullOr(Text), isOverride: Schema.Boolean })
-
-/**
- * [target topic]: its configs on both clusters after the last sync of this `turn` (topics/configBaseline.ts). A config is absent if
- * both had the same default, and null if its values are unknown. `defaults` has those defaults for the configs that delete records,
- * unless an earlier release has stored the record.
- */
-export const ConfigBaselineRecord = defineKind(
-  "config-baseline",
-  OnePart,
-  json(Schema.Struct({
-    turn: Schema.Number,
-    configs: Schema.Record(Text, Schema.NullOr(Schema.Struct({ source: ConfigState, target: ConfigState }))),
-    defaults: Schema.optionalKey(Schema.Record(Text, Schema.NullOr(Text)))
-  })),
-  withTopic("target topic", 0)
-)
-
 /**
  * [target topic]: the topic with this id may have the only copy of its records below `ends`. Those offsets were read after all of
  * the `causes` (differences/onlyCopies.ts).
@@ -120,26 +112,20 @@ export const SourceClusterRecord = defineKind("source-cluster", Schema.Tuple([])
 /** []: the topics that the target had at the first promotion of a failover, and that the flow had never written. */
 export const OwnTopicsRecord = defineKind("own-topics", Schema.Tuple([]), json(Schema.Array(Text)), withFlow("flow"))
 
-/** []: what a flow in the opposite direction must know of this one to find a loop, even while this one is stopped (oppositeFlows.ts). */
-export const FlowProfileRecord = defineKind(
-  "profile",
-  Schema.Tuple([]),
-  json(Schema.Struct({
-    passesOnCopies: Schema.Boolean,
-    keepsNames: Schema.Boolean,
-    topics: Schema.Array(Text),
-    topicsExclude: Schema.Array(Text)
-  })),
-  withFlow("flow")
-)
+/** The source topic with this id. */
+export interface SourceRef {
+  readonly source: string
+  readonly sourceId: string
+}
 
-/**
- * [source topic]: its promotion gives LogAppendTime to the target topic with this name and id (appendTime.ts). `override` is what that
- * topic had before, or null for the default. `isDue`: the command has yet to set the config.
- */
-export const AppendTimeRecord = defineKind(
-  "append-time",
-  OnePart,
-  json(Schema.Struct({ target: Text, id: Text, override: Schema.NullOr(Text), isDue: Schema.Boolean })),
-  untilDeleted("topic")
-)
+/** The target topic with this id. */
+export interface TargetRef {
+  readonly name: string
+  readonly id: string
+}
+
+export type StoredIdentity = ValueOf<typeof SourceTopicRecord>
+export type StoredOwnership = ValueOf<typeof OwnershipRecord>
+export type StoredStart = ValueOf<typeof StartPositionRecord>
+export type OnlyCopy = ValueOf<typeof OnlyCopyRecord>
+export type TargetPeriods = ValueOf<typeof TargetNamesRecord>

@@ -43,7 +43,7 @@ const PERMITTED: Readonly<Record<LifecycleState, ReadonlyArray<TopicAction>>> = 
 export const permits = (state: LifecycleState, action: TopicAction): boolean => PERMITTED[state].includes(action)
 
 /**
- * Who uses a target topic (topics/ownership.ts). These are stored values.
+ * Who uses a target topic (flow/state/ownership.ts). These are stored values.
  * - owned: only the flow.
  * - two-way: the file also mirrors the topic in the opposite direction.
  * - shared: another flow mirrors to it or from it.

@@ -1,5 +1,5 @@
 /**
- * Starts the group at the offsets stored for each topic (StartPositionRecord), whatever is configured now.
+ * Starts the group at the offsets stored for each topic (flow/state/starts.ts), whatever is configured now.
  *
  * A consumer group member chooses its own position. A share group's offsets can be set only while it has no members. Otherwise
  * it starts at the earliest offset, and the lanes acknowledge the records before the start without mirroring them. A
@@ -20,14 +20,20 @@ import type { WireError } from "../../kafka/wire/errors.ts"
 import { partitionName, partitionNameOf } from "../../kafka/wire/partitionName.ts"
 import { findReplay } from "../../flow/state/replays.ts"
 import type { ControlLog } from "../../flow/control/controlLog.ts"
-import { SkipToStartRecord, StartPositionRecord } from "../../flow/state/topicRecords.ts"
 import { type Delivery, deliveryWithin, type Source } from "../../mirror/sources/delivery.ts"
 import type { Log } from "../../util/log.ts"
 import { type MirroredTopic, listSourcePartitions } from "../../topics/selectTopics.ts"
 import { resolveStartOffsets } from "../../topics/startOffsets.ts"
-import { firstOffsetToMirror } from "../../topics/topicIds.ts"
 import { planPositions } from "./groupStart.ts"
-import type { ControlRecord, ControlRecords } from "../../flow/control/recordKind.ts"
+import type { ControlRecords } from "../../flow/control/recordKind.ts"
+import {
+  findDiscardedEnd,
+  firstOffsetToMirror,
+  planEndOfSkips,
+  planSkipToStart,
+  planSkipWhileUnstored
+} from "../../flow/state/starts.ts"
+import { readHistory } from "../../flow/state/topicHistory.ts"
 
 export interface TopicStartOptions {
   readonly flow: ResolvedFlow
@@ -44,9 +50,6 @@ interface LateTopic extends MirroredTopic {
   /** By partition: the first offset to mirror, or null if none is stored. */
   readonly starts: ReadonlyArray<number | null>
 }
-
-/** The share group's start offsets, by topic id. */
-type GroupStarts = ReadonlyMap<string, ReadonlyArray<{ readonly partition: number; readonly startOffset: number }>>
 
 /** Share mode. Call before the first lane starts, and after a new ledger has adopted the group's progress. */
 export const pinShareGroupToStarts = Effect.fnUntraced(
@@ -66,35 +69,9 @@ export const pinShareGroupToStarts = Effect.fnUntraced(
 const listLateTopics = ({ flow, topics }: TopicStartOptions, records: ControlRecords): ReadonlyArray<LateTopic> =>
   topics().flatMap((topic) => {
     const starts = listSourcePartitions(topic).map((at) => firstOffsetToMirror(records, startOf(flow, at.topic), at))
-    const hasStoredOffsets = typeof StartPositionRecord.get(records, [topic.sourceId]) === "object"
+    const hasStoredOffsets = typeof readHistory(records).source(topic).start === "object"
     return hasStoredOffsets || starts.some((start) => start !== 0) ? [{ ...topic, starts }] : []
   })
-
-/** Once the group has passed a topic's start, the lanes stop skipping, so that an operator can rewind the group to before it. */
-export const planEndOfSkips = (
-  records: ControlRecords,
-  groupId: string,
-  inGroup: GroupStarts
-): ReadonlyArray<ControlRecord> =>
-  SkipToStartRecord.list(records).flatMap(([[group, topicId], starts]) => {
-    const isPassed = (start: number, partition: number) =>
-      start === 0 || inGroup.get(topicId)?.some((at) => at.partition === partition && at.startOffset >= start)
-    return group === groupId && starts.every(isPassed) ? [SkipToStartRecord.tombstone([group, topicId])] : []
-  })
-
-/** The brokers store a partition's position with its first acknowledgement. Until then it may return to the log start. */
-export const planSkipWhileUnstored = (
-  records: ControlRecords,
-  groupId: string,
-  inGroup: GroupStarts,
-  topic: Pick<LateTopic, "sourceId" | "starts">
-): ReadonlyArray<ControlRecord> => {
-  const key = [groupId, topic.sourceId] as const
-  if (SkipToStartRecord.get(records, key) !== undefined) return []
-  const unstored = inGroup.get(topic.sourceId)?.filter(({ startOffset }) => startOffset < 0) ?? []
-  const starts = topic.starts.map((start, n) => unstored.some((at) => at.partition === n) ? start ?? 0 : 0)
-  return starts.every((start) => start === 0) ? [] : [SkipToStartRecord.make(key, starts)]
-}
 
 /** Sets the group's offsets in topics that are new to it. If that fails, the lanes skip to them. */
 const startUnreadTopics = Effect.fnUntraced(
@@ -114,7 +91,7 @@ const startUnreadTopics = Effect.fnUntraced(
       "info",
       `could not set the start offsets of group ${groupId}, so it reads and discards the records before them: ${result.message}`
     )
-    yield* controlLog.write(unread.map(({ sourceId, starts }) => SkipToStartRecord.make([groupId, sourceId], starts)))
+    yield* controlLog.write(unread.map(({ sourceId, starts }) => planSkipToStart(groupId, sourceId, starts)))
   }
 )
 
@@ -128,7 +105,7 @@ export const withStartFilter = <E>(
   const filter = Effect.fnUntraced(function*(deliveries: ReadonlyArray<Delivery>) {
     const kept: Array<Delivery> = []
     for (const delivery of deliveries) {
-      const start = SkipToStartRecord.get(controlLog.cached(), [groupId, delivery.topicId])?.[delivery.partition] ?? 0
+      const start = findDiscardedEnd(controlLog.cached(), groupId, delivery)
       if ((delivery.ranges[0]?.first ?? start) >= start || findReplay(controlLog.cached(), delivery) !== null) {
         kept.push(delivery)
         continue

@@ -2,7 +2,7 @@
 import { assert, it } from "vitest"
 import { MovedGroupRecord } from "../../../src/flow/state/commandRecords.ts"
 import { toKnown, toUnknown } from "../../../src/flow/findings/observed.ts"
-import { toGapRecord } from "../../../src/flow/state/storedGaps.ts"
+import { planGap } from "../../../src/flow/state/storedGaps.ts"
 import { findActiveClients, findNewTopics } from "../../../src/failover/activity.ts"
 import { listFindings } from "../../../src/failover/assess.ts"
 import { listLeftBehind } from "../../../src/failover/groupFindings.ts"
@@ -62,7 +62,7 @@ it.each([
   ["the file accepts", [false], { flow: { onSourceGap: "continue" } }, ["source-gap-passed orders 7"]],
   ["are in a topic that stays", [false], { scope: ONLY_REFUNDS }, []]
 ])("the findings of source gaps that %s", (_, accepted, changes, expected) => {
-  const records = accepted.map((isAccepted, partition) => toGapRecord({ ...GAP, partition, isAccepted }))
+  const records = accepted.map((isAccepted, partition) => planGap({ ...GAP, partition, isAccepted }))
   assertFindings({ records, ...changes }, expected)
 })
 

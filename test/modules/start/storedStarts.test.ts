@@ -1,6 +1,6 @@
 import { assert, describe, it } from "@effect/vitest"
 import { SkipToStartRecord } from "../../../src/flow/state/topicRecords.ts"
-import { planEndOfSkips, planSkipWhileUnstored } from "../../../src/start/group/stored.ts"
+import { planEndOfSkips, planSkipWhileUnstored } from "../../../src/flow/state/starts.ts"
 
 const KEY = ["mirror", "id"] as const
 const SKIPPING = new Map([SkipToStartRecord.make(KEY, [0, 10])])

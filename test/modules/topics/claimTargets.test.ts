@@ -4,7 +4,7 @@ import type { ResolvedFlow } from "../../../src/config/types.ts"
 import { PassedOverRecord } from "../../../src/flow/state/commandRecords.ts"
 import { decideClaim, type RouteFacts } from "../../../src/topics/claimTargets.ts"
 import { OwnershipRecord } from "../../../src/flow/state/topicRecords.ts"
-import { OWNED } from "../../../src/topics/ownership.ts"
+import { OWNED } from "../../../src/flow/state/ownership.ts"
 
 const FLOW = { name: "flow", target: "west", onAlreadyMirrored: "continue" } as ResolvedFlow
 const KNOWN: RouteFacts = {

@@ -1,14 +1,10 @@
 /** Resolves target topics by topic id under each on.topic.recreated policy, without a broker. */
 import { assert, describe, it } from "@effect/vitest"
-import { RemoteTopicRecord } from "../../../src/flow/state/topicRecords.ts"
-import { SourceTopicRecord } from "../../../src/flow/control/controlRecords.ts"
-import {
-  readIdentities,
-  migrateZeroIdRecords,
-  type ResolutionContext,
-  resolveTargetTopic
-} from "../../../src/topics/topicIds.ts"
+import { RemoteTopicRecord, SourceTopicRecord } from "../../../src/flow/state/topicRecords.ts"
+import { type ResolutionContext, resolveTargetTopic } from "../../../src/topics/topicIds.ts"
 import { ZERO_UUID } from "../../../src/kafka/wire/protocol/schema.ts"
+import { readIdentities } from "../../../src/flow/state/identities.ts"
+import { migrateZeroIdRecords } from "../../../src/flow/state/routes.ts"
 
 type Policy = ResolutionContext["policy"]
 const CLUSTER = "east-cluster"

@@ -1,9 +1,10 @@
 import { assert, it } from "vitest"
 import { SkipRecord } from "../../../src/flow/state/commandRecords.ts"
-import { findReusedFrom, keepTruncations, makeGapRules, toGapRecord } from "../../../src/flow/state/storedGaps.ts"
-import { planGapResets, planSkipRemovals } from "../../../src/truncation/reusedOffsets.ts"
+import { findReusedFrom, keepTruncations, makeGapRules, planGap } from "../../../src/flow/state/storedGaps.ts"
+import { planGapResets } from "../../../src/truncation/reusedOffsets.ts"
 import { LogStartsRecord } from "../../../src/flow/state/topicRecords.ts"
 import { UnreadOffsetsRecord } from "../../../src/flow/state/repair.ts"
+import { planSkipRemovals } from "../../../src/flow/state/flowCommands.ts"
 
 const AT = { topic: "orders", topicId: "id", partition: 1 }
 const GAP = { ...AT, records: 0, earlierRecords: 0, message: "", isAccepted: true, turn: 0, foundAtMs: 1 }
@@ -19,7 +20,7 @@ it("only the skips of reused offsets are removed", () => {
 
 it("a deletion that was accepted does not cover the records that reuse its offsets", () => {
   const before = new Map([
-    toGapRecord({ ...GAP, kind: "deleted", from: 22, to: 25 }),
+    planGap({ ...GAP, kind: "deleted", from: 22, to: 25 }),
     LogStartsRecord.make(["orders", "id"], [25, 25, null]),
     UnreadOffsetsRecord.make(["id", "1"], 25)
   ])
@@ -31,7 +32,7 @@ it("a deletion that was accepted does not cover the records that reuse its offse
 })
 
 it("a truncation stores its generation, and concerns no later one", () => {
-  const record = toGapRecord({ ...GAP, kind: "truncated", from: 20, to: 30, generation: 2 })
+  const record = planGap({ ...GAP, kind: "truncated", from: 20, to: 30, generation: 2 })
   assert.deepStrictEqual(record, [
     `["source-gap","orders","id","1","truncated"]`,
     `{"from":20,"to":30,"records":0,"earlierRecords":0,"message":"","isAccepted":true,"turn":0,"foundAtMs":1,"generation":2}`
@@ -44,7 +45,7 @@ it("a truncation keeps where the last 32 before it began", () => {
     const gap = { ...GAP, kind: "truncated", from: 20 + generation, to: 90, generation } as const
     return { ...gap, ...keepTruncations(stored, gap) }
   }
-  const record = toGapRecord(truncate(truncate(undefined, 0), 1))
+  const record = planGap(truncate(truncate(undefined, 0), 1))
   assert.strictEqual(
     record[1],
     `{"from":21,"to":90,"records":0,"earlierRecords":0,"message":"","isAccepted":true,"turn":0,"foundAtMs":1,"generation":1,"earlier":[{"generation":0,"from":20}]}`
@@ -55,5 +56,5 @@ it("a truncation keeps where the last 32 before it began", () => {
     Infinity
   ])
   const last = Array.from({ length: 34 }, (_, n) => n).reduce(truncate, undefined)
-  assert.strictEqual(findReusedFrom(new Map([toGapRecord(last)]), AT, 0), 21)
+  assert.strictEqual(findReusedFrom(new Map([planGap(last)]), AT, 0), 21)
 })

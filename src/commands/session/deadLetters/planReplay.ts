@@ -27,7 +27,7 @@ import {
   findDeadLetterStart
 } from "../../../progress/deadLetteredOffsets.ts"
 import type { MirroredTopic } from "../../../topics/selectTopics.ts"
-import { replacedBelow } from "../../../topics/targetIds.ts"
+import { replacedBelow } from "../../../flow/state/routes.ts"
 import type { SendContext } from "../context.ts"
 import { openRecordMirror } from "./mirrorRecords.ts"
 import { assertReplayable, type DeadLetterReplay, offerFullReplay } from "./refusals.ts"

@@ -17,7 +17,7 @@ import type { ControlRecords } from "../../../flow/control/recordKind.ts"
 import type { Advice } from "../../../flow/findings/finding.ts"
 import { makeAdvisedError } from "../../../flow/findings/remedy.ts"
 import { listSourcePartitions, type MirroredTopic } from "../../../topics/selectTopics.ts"
-import { listStoredRoutes } from "../../../topics/targetIds.ts"
+import { listStoredRoutes } from "../../../flow/state/routes.ts"
 import type { SendContext } from "../context.ts"
 
 export interface DeadLetterReplay extends SendContext {

@@ -8,7 +8,6 @@ import { type OnRecords, readRange } from "../../../kafka/group/fetch/rangeReade
 import { listCuts } from "../../../flow/state/cuts.ts"
 import { findOpenings } from "../../../flow/state/directions.ts"
 import type { ControlRecords } from "../../../flow/control/recordKind.ts"
-import { StartPositionRecord } from "../../../flow/state/topicRecords.ts"
 import { needsKeyComparison, reportDeletedKeys } from "../../../failover/keyFindings.ts"
 import { aboutTopic, makeFinding } from "../../../flow/findings/finding.ts"
 import { findWriter, readOppositeRecords, readOtherFlows } from "../../../topics/otherFlows.ts"
@@ -26,6 +25,7 @@ import { digestKey, type KeyTable, MAX_KEYS, NO_ROW, sliceKeys } from "../../../
 import type { WireError } from "../../../kafka/wire/errors.ts"
 import { ZERO_UUID } from "../../../kafka/wire/protocol/schema.ts"
 import { planTombstoneCheck } from "../../../flow/state/comparisons.ts"
+import { findStartOffsets } from "../../../flow/state/starts.ts"
 
 // Finds the keys of a compacted partition that have a value on the target, but are deleted on the source.
 
@@ -168,11 +168,11 @@ const openKeyMapping = Effect.fnUntraced(function*({ config, flow }: KeyedFlow, 
 /** The target's records that have expired on the source, or never reached it: from before the flow's start, or stranded. */
 const findTargetOnly = (context: KeyContext, topic: CompactedTopic, targetId: string) => {
   const opposite = knownOr(context.opposite, new Map<string, string>())
-  const start = StartPositionRecord.get(opposite, [targetId])
+  const starts = findStartOffsets(opposite, targetId)
   const cut = listCuts(opposite).findLast(({ topicId }) => topicId === targetId)
   const openings = findOpenings(context.records, topic)
   return (partition: number) => {
-    const flowStart = typeof start === "object" ? start[partition] ?? 0 : 0
+    const flowStart = starts[partition] ?? 0
     const strandedFrom = cut === undefined ? Infinity : cut.sourceOffsets[partition] ?? 0
     const strandedTo = openings === null ? Infinity : openings[partition]?.targetOffset ?? 0
     return ({ offset, timestamp }: Rec): boolean =>

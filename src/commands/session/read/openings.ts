@@ -2,7 +2,6 @@
 import { Effect } from "effect"
 import type { IdentifiedPartition } from "../../../kafka/group/fetch/fetchPartition.ts"
 import { findPassedOver, isCutIn, listOpenCuts } from "../../../flow/state/cuts.ts"
-import type { Direction, Opening } from "../../../flow/state/directions.ts"
 import { CommandError } from "../../../flow/commands/sender.ts"
 import { requireKnown } from "../../../flow/findings/observed.ts"
 import { listStartOffsets } from "../../../kafka/admin/listOffsets.ts"
@@ -12,11 +11,12 @@ import { between, endOf, intersect, type RangeSet, subtract } from "../../../uti
 import { partitionIndexes, partitionName, partitionNameOf } from "../../../kafka/wire/partitionName.ts"
 import { type MirroredTopics, readMirroredTopics } from "./mirroredTopics.ts"
 import type { CutTopic, ReversalInventory } from "./reversalInventory.ts"
-import { getLastTurn } from "../../../flow/state/turns.ts"
 import type { ControlRecords } from "../../../flow/control/recordKind.ts"
 import { SECOND_FLOW } from "../../../topics/withheldTopics.ts"
 import type { FlowReader } from "../../../failover/reader.ts"
 import type { UnsharedByTopic } from "./unsharedRecords.ts"
+import type { Direction, Opening } from "../../../flow/state/commandRecords.ts"
+import { getLastTurn } from "../../../flow/state/directions.ts"
 
 /** An opening is stored in one control record. */
 const MAX_OWN_RANGES = 1_000

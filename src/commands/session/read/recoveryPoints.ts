@@ -10,9 +10,9 @@ import { topicIdOf } from "../../../offsets/laneRecords.ts"
 import { formatTime, listFirst } from "../../../util/text.ts"
 import type { Cluster } from "../../../kafka/wire/cluster.ts"
 import { partitionIndexes, partitionName } from "../../../kafka/wire/partitionName.ts"
-import type { StoredTopic } from "../../../topics/storedTopics.ts"
 import { readMirroredTopics } from "./mirroredTopics.ts"
 import { readKnownEnds } from "../../../flow/state/knownEnds.ts"
+import type { StoredTopic } from "../../../flow/state/identities.ts"
 
 /** What the target alone shows about a source partition. Null means unknown. */
 export interface RecoveryPoint {

@@ -9,7 +9,6 @@ import { type Cut, listCurrentCuts } from "../../../flow/state/cuts.ts"
 import { readCommands } from "../../../flow/state/flowCommands.ts"
 import { isPromotedState } from "../../../flow/state/topicStates.ts"
 import type { ControlRecords } from "../../../flow/control/recordKind.ts"
-import { TargetRecreatedRecord } from "../../../flow/state/topicRecords.ts"
 import { readSourceEnds, type SourceEnds } from "../../../failover/sourceEnds.ts"
 import { isRetained } from "../../../guards/mirroredOffsets.ts"
 import { findWrittenSinceCut, isApplicationTopic, type ListedTopic } from "../../../topics/adoption.ts"
@@ -19,7 +18,6 @@ import type { MirroredTopic } from "../../../topics/selectTopics.ts"
 import type { Cluster } from "../../../kafka/wire/cluster.ts"
 import { partitionIndexes } from "../../../kafka/wire/partitionName.ts"
 import { requireKnown } from "../../../flow/findings/observed.ts"
-import { listStoredTopics, type StoredTopic } from "../../../topics/storedTopics.ts"
 import type { FlowReader } from "../../../failover/reader.ts"
 import type { TopicSnapshot } from "../../../failover/snapshot.ts"
 import { readMirroredTopics } from "./mirroredTopics.ts"
@@ -27,6 +25,8 @@ import { failIfUnavailable, type OtherFlows, readNeighbors } from "../../../topi
 import { CommandError } from "../../../flow/commands/sender.ts"
 import { readTopicOperations } from "../../../kafka/admin/authorizedOperations.ts"
 import { listTopics } from "../../../util/plural.ts"
+import { listStoredTopics, type StoredTopic } from "../../../flow/state/identities.ts"
+import { findLostCopies } from "../../../flow/state/routes.ts"
 
 /** A promoted topic as the old source has it, with its latest cut. */
 export interface CutTopic extends MirroredTopic {
@@ -88,7 +88,7 @@ const listSelected = Effect.fnUntraced(
 const findIncomplete = Effect.fnUntraced(
   function*(source: Cluster, topics: ReadonlyArray<MirroredTopic>, records: ControlRecords) {
     const recreated = topics.flatMap((topic) => {
-      const offsets = TargetRecreatedRecord.get(records, [topic.target, topic.sourceId])
+      const offsets = findLostCopies(records, topic)
       return offsets === undefined ? [] : [{ ...topic, offsets }]
     })
     const starts = yield* listStartOffsets(source, recreated)

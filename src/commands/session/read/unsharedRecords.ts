@@ -4,8 +4,7 @@
  */
 import { Effect } from "effect"
 import type { ResolvedFlow } from "../../../config/types.ts"
-import { findPassedOver } from "../../../flow/state/cuts.ts"
-import { findOpenings, findUnsharedEnds, type UnsharedEnds } from "../../../flow/state/directions.ts"
+import { findOpenings } from "../../../flow/state/directions.ts"
 import type { FlowClusters } from "../../../flow/connect.ts"
 import type { ControlRecords } from "../../../flow/control/recordKind.ts"
 import { listReachableStartOffsets, listStartOffsets } from "../../../kafka/admin/listOffsets.ts"
@@ -17,12 +16,14 @@ import {
   type TopicPartition
 } from "../../../kafka/wire/partitionName.ts"
 import { readRetentions, UNLIMITED } from "../../../differences/retention.ts"
-import { OnlyCopyRecord } from "../../../flow/state/topicRecords.ts"
-import { replacedBelow } from "../../../topics/targetIds.ts"
-import { firstOffsetToMirror } from "../../../topics/topicIds.ts"
+import { replacedBelow } from "../../../flow/state/routes.ts"
 import { between, firstUncovered } from "../../../util/offsetRanges.ts"
 import type { CutTopic, ReversalInventory } from "./reversalInventory.ts"
 import { makeStartJudge } from "./startJudge.ts"
+import { findUnsharedEnds } from "../../../flow/state/upgrade.ts"
+import type { UnsharedEnds } from "../../../flow/state/commandRecords.ts"
+import { firstOffsetToMirror } from "../../../flow/state/starts.ts"
+import { readHistory } from "../../../flow/state/topicHistory.ts"
 
 /** What `verify` has counted in one partition. */
 interface DifferenceCounts extends Readonly<Record<"altered" | "foreign" | "lost" | "stale", number>> {
@@ -68,8 +69,7 @@ const findStored = (
   const earlier = opening === undefined ? { source: 0, target: 0 } : findUnsharedEnds(opening)
   const at = { topic: topic.source, topicId: topic.sourceId, partition }
   const flowStart = firstOffsetToMirror(records, flow.autoOffsetReset, at) ?? sourceEnd
-  const passedOver = findPassedOver(records, { name: topic.target, id: topic.cut.targetId })
-  const onlyCopy = OnlyCopyRecord.get(records, [topic.target])
+  const { onlyCopy, passedOver } = readHistory(records).target({ name: topic.target, id: topic.cut.targetId })
   const onlyCopyEnds = onlyCopy?.id === topic.cut.targetId ? onlyCopy.ends : []
   return {
     source: Math.max(earlier.source, flowStart, replacedBelow(records, topic, partition)),

@@ -8,9 +8,9 @@ import { findTopics } from "../../../kafka/admin/findTopics.ts"
 import { toTopicLogs } from "../../../kafka/admin/listOffsets.ts"
 import type { Cluster, TopicMetadata } from "../../../kafka/wire/cluster.ts"
 import { partitionName } from "../../../kafka/wire/partitionName.ts"
-import { listStoredTopics } from "../../../topics/storedTopics.ts"
 import { between } from "../../../util/offsetRanges.ts"
 import { type MirroredTopics, readMirroredTopics } from "./mirroredTopics.ts"
+import { listStoredTopics } from "../../../flow/state/identities.ts"
 
 /** Whether the offset map explains all growth between the two readings. The map must have been read after both. */
 const hasOnlyCopies = Effect.fnUntraced(function*(

@@ -3,7 +3,6 @@ import { Effect } from "effect"
 import { aboutGroup, type Finding, makeFinding } from "../../../flow/findings/finding.ts"
 import { requireKnown } from "../../../flow/findings/observed.ts"
 import { toClusterAddress } from "../../../flow/findings/adminCommand.ts"
-import { readMovedGroups } from "../../../flow/state/movedGroups.ts"
 import {
   listApplicationGroups,
   type ListedGroup,
@@ -18,6 +17,7 @@ import type { GroupPassRequest } from "../../../sync/groupPass.ts"
 import { listOppositeFlows, readKeptOffsets } from "../../../sync/originOffsets.ts"
 import { ignoresRenewal, needsRenewal, renewGroups } from "../../../sync/offsetRenewal.ts"
 import type { DryRunOption, SendContext } from "../context.ts"
+import { readMovedGroups } from "../../../flow/state/flowCommands.ts"
 
 /** Returns the groups as they are after the commits. */
 export const commitMovingGroups = Effect.fnUntraced(function*({ reader }: SendContext, snapshot: TopicSnapshot) {

@@ -8,11 +8,10 @@
  * 5. Let Debezium recover its schema histories.
  */
 import { Effect } from "effect"
-import { type Cut, listCuts, makeCutRecord } from "../../../flow/state/cuts.ts"
+import { type Cut, listCuts, planCut } from "../../../flow/state/cuts.ts"
 import { planStates } from "../../../flow/state/flowCommands.ts"
 import { CommandError, type CommandSender, nameProcesses } from "../../../flow/commands/sender.ts"
 import type { ControlRecords } from "../../../flow/control/recordKind.ts"
-import { PromotedRecord } from "../../../flow/state/commandRecords.ts"
 import { aboutFlow, type Finding, makeFinding } from "../../../flow/findings/finding.ts"
 import { storeOwnTopics } from "../../../topics/ownTopics.ts"
 import { makeFileFilter } from "../../../topics/naming.ts"
@@ -20,7 +19,7 @@ import { ledgerViewOf } from "../../../txn/ledger/positions.ts"
 import { listTopics } from "../../../util/plural.ts"
 import type { Cluster } from "../../../kafka/wire/cluster.ts"
 import { partitionIndexes, partitionNames } from "../../../kafka/wire/partitionName.ts"
-import { listNamedTopics, listStoredTopics, type StoredTopic } from "../../../topics/storedTopics.ts"
+import { listNamedTopics } from "../../../topics/storedTopics.ts"
 import { type MirroredTopics, readMirroredTopics } from "../read/mirroredTopics.ts"
 import type { CommandRun, SendContext } from "../context.ts"
 import { toFailures } from "../errors.ts"
@@ -28,6 +27,8 @@ import { prepareHistories } from "../../../failover/debeziumRecovery.ts"
 import { fenceProducers } from "./fence.ts"
 import type { WireError } from "../../../kafka/wire/errors.ts"
 import { poll } from "../../../kafka/wire/poll.ts"
+import { listStoredTopics, type StoredTopic } from "../../../flow/state/identities.ts"
+import { readHistory } from "../../../flow/state/topicHistory.ts"
 
 const DECISION_TIMEOUT_MS = 90_000
 const POLL_MS = 200
@@ -100,7 +101,9 @@ const storeStates = Effect.fnUntraced(
     })
     const stored = new Map(sender.records)
     for (const [key, value] of changes) if (value !== null) stored.set(key, value)
-    const versions: PromotionVersions = new Map(topics.map((topic) => [topic, PromotedRecord.get(stored, [topic])]))
+    const versions: PromotionVersions = new Map(
+      topics.map((topic) => [topic, readHistory(stored).topic(topic).promotedAt])
+    )
     // A process that does not confirm is fenced all the same.
     const confirmed = yield* Effect.match(sender.send(changes), {
       onSuccess: ({ processes, warnings }) => ({
@@ -114,8 +117,8 @@ const storeStates = Effect.fnUntraced(
 )
 
 const assertPromoted = Effect.fnUntraced(function*(sender: CommandSender, versions: PromotionVersions) {
-  const records = yield* sender.read
-  const resumed = [...versions.keys()].filter((topic) => PromotedRecord.get(records, [topic]) !== versions.get(topic))
+  const history = readHistory(yield* sender.read)
+  const resumed = [...versions.keys()].filter((topic) => history.topic(topic).promotedAt !== versions.get(topic))
   if (resumed.length > 0) {
     yield* new CommandError({ what: `another command has resumed ${listTopics(resumed)} meanwhile` })
   }
@@ -143,7 +146,7 @@ const storeCuts = Effect.fnUntraced(
     // After a resume, the flow may have written past the cut.
     yield* assertPromoted(sender, versions)
     const cuts = uncut.flatMap((topic) => cutsOf(topic, versions.get(topic.source) ?? 0, sourceEnds))
-    yield* sender.write(cuts.map((one) => makeCutRecord(addSourceStarts(one, sourceStarts))))
+    yield* sender.write(cuts.map((one) => planCut(addSourceStarts(one, sourceStarts))))
     return fenced
   }
 )

@@ -1,12 +1,9 @@
 /** Enters what a direction must not copy in its ledger and offset map. It runs before the direction opens, and can be repeated. */
 import { Effect } from "effect"
 import { writeStartOffsets } from "../../../kafka/admin/startOffsets.ts"
-import { listCuts, makePassedRecord } from "../../../flow/state/cuts.ts"
-import type { Direction } from "../../../flow/state/directions.ts"
+import { listCuts, planPassing } from "../../../flow/state/cuts.ts"
 import { CommandError } from "../../../flow/commands/sender.ts"
 import type { ControlRecord } from "../../../flow/control/recordKind.ts"
-import { LedgerGroupRecord, SourceTopicRecord } from "../../../flow/control/controlRecords.ts"
-import { StartPositionRecord, TargetIdRecord } from "../../../flow/state/topicRecords.ts"
 import { readGenerations } from "../../../offsets/generations.ts"
 import { ensureOffsetsTopic, openOffsetsTopic } from "../../../offsets/offsetsTopic.ts"
 import { slotsOf, writeDone, writeEntries } from "../../../txn/ledger/bypassPeriods.ts"
@@ -15,8 +12,12 @@ import { makeProducer } from "../../../txn/producer/producer.ts"
 import { firstUncovered } from "../../../util/offsetRanges.ts"
 import type { FlowClusters } from "../../../flow/connect.ts"
 import { requireKnown } from "../../../flow/findings/observed.ts"
-import { planForgetting } from "../../../topics/storedTopics.ts"
 import type { SendContext } from "../context.ts"
+import type { Direction } from "../../../flow/state/commandRecords.ts"
+import { planForgetting, planIdentity } from "../../../flow/state/identities.ts"
+import { planPairing } from "../../../flow/state/routes.ts"
+import { planLedgerGroup, planTopicStart } from "../../../flow/state/starts.ts"
+import { readHistory } from "../../../flow/state/topicHistory.ts"
 
 interface OpeningFlow extends Pick<SendContext, "flow" | "sender"> {
   readonly clusters: FlowClusters
@@ -26,17 +27,17 @@ const planIdentities = (
   { clusters, flow, sender: { records } }: OpeningFlow,
   directions: ReadonlyMap<string, Direction>
 ): ReadonlyArray<ControlRecord> => [
-  ...flow.reverses === undefined ? [] : [LedgerGroupRecord.make([flow.groupId], true)],
+  ...flow.reverses === undefined ? [] : [planLedgerGroup(flow.groupId)],
   ...planForgetting(records, (topic, id) => (directions.get(topic)?.topicId ?? id) !== id),
   ...[...directions].flatMap(([topic, { partitions, targetId, topicId }]) => [
     // auto.offset.reset must not apply to a topic that the flow gets from the opposite direction.
-    ...SourceTopicRecord.get(records, [topic, topicId]) === undefined
-      ? [StartPositionRecord.make([topicId], "earliest")]
+    ...readHistory(records).source({ source: topic, sourceId: topicId }).identity === undefined
+      ? [planTopicStart(topicId, "earliest")]
       : [],
-    SourceTopicRecord.make([topic, topicId], { suffix: "", cluster: clusters.sourceId }),
-    ...partitions.length === 0 ? [] : [TargetIdRecord.make([topic, topicId], targetId)]
+    planIdentity({ source: topic, sourceId: topicId }, "", clusters.sourceId),
+    ...partitions.length === 0 ? [] : [planPairing({ sourceId: topicId, target: topic, targetId })]
   ]),
-  ...listCuts(records).filter(({ topic }) => directions.has(topic)).map((cut) => makePassedRecord(cut, "reversed"))
+  ...listCuts(records).filter(({ topic }) => directions.has(topic)).map((cut) => planPassing(cut, "reversed"))
 ]
 
 const fail = (problem: string | null) =>

@@ -9,19 +9,19 @@ import {
   isCutIn,
   listCuts,
   listOpenCuts,
-  makeCutRecord,
-  makePassedRecord,
-  otherFlowCutKey
+  planCut,
+  planPassing,
+  planPassingOtherFlow,
+  planPassOver
 } from "../../../flow/state/cuts.ts"
-import { findEarlierPauses, readCommands } from "../../../flow/state/flowCommands.ts"
+import { readCommands } from "../../../flow/state/flowCommands.ts"
 import { findVersion } from "../../../flow/control/orderedRecords.ts"
 import type { ControlRecord, ControlRecords } from "../../../flow/control/recordKind.ts"
-import { PassedCutRecord, PassedOverRecord, PromotedRecord } from "../../../flow/state/commandRecords.ts"
 import { listPartitions, readTargetLogs } from "../../../equal/targetLogs.ts"
 import type { IdentifiedPartition } from "../../../kafka/group/fetch/fetchPartition.ts"
 import type { Cluster } from "../../../kafka/wire/cluster.ts"
 import { partitionName, partitionNames } from "../../../kafka/wire/partitionName.ts"
-import { listNamedTopics, type StoredTopic } from "../../../topics/storedTopics.ts"
+import { listNamedTopics } from "../../../topics/storedTopics.ts"
 import { type MirroredTopics, readMirroredTopics } from "../read/mirroredTopics.ts"
 import type { ReadContext } from "../context.ts"
 import { listTopics } from "../../../util/plural.ts"
@@ -42,6 +42,9 @@ import { loopsBack } from "../../../topics/topology.ts"
 import { LAST_REFRESH, makePermission } from "../../../topics/permission.ts"
 import { readLaterPromotions } from "../../../topics/laterPromotions.ts"
 import type { ResolvedFlow } from "../../../config/types.ts"
+import { findEarlierPauses } from "../../../flow/state/upgrade.ts"
+import type { StoredTopic } from "../../../flow/state/identities.ts"
+import { readHistory } from "../../../flow/state/topicHistory.ts"
 
 const CONCURRENCY = 8
 
@@ -119,7 +122,7 @@ const planPassedHistory = Effect.fnUntraced(
     if (end === undefined || otherEnds.some((other) => other !== 0)) return null
     if (!(yield* isAppendedRecord(target, at, end - 1))) return null
     const hasForeign = yield* mayHaveForeign(records, mirrored, topic, at, end - 1)
-    return hasForeign ? null : PassedOverRecord.make([name, id], [end])
+    return hasForeign ? null : planPassOver({ name, id }, [end])
   }
 )
 
@@ -140,7 +143,7 @@ export interface ResumeCuts {
 }
 
 /**
- * The target topics that `--pass-over` covers. It makes them the flow's own (topics/ownership.ts), so one that others use counts
+ * The target topics that `--pass-over` covers. It makes them the flow's own (flow/state/ownership.ts), so one that others use counts
  * only if the operator has named it.
  */
 const listPassedTargets = (
@@ -216,7 +219,7 @@ const planPassedOver = Effect.fnUntraced(function*(target: Cluster, names: Reado
   const topics = yield* findTopics(target, names)
   const ends = yield* listHighWatermarks(target, topics)
   return [...topics.values()].map(({ id, name, partitions }) =>
-    PassedOverRecord.make([name, id], partitionNames(name, partitions.length).map((at) => ends.get(at) ?? 0))
+    planPassOver({ name, id }, partitionNames(name, partitions.length).map((at) => ends.get(at) ?? 0))
   )
 })
 
@@ -259,8 +262,8 @@ export const planResumeCuts = Effect.fnUntraced(function*(
   const stopped = selected.filter(({ source }) => stateOf(source) !== "mirroring")
   const before: Array<ControlRecord> = []
   const after: Array<ControlRecord> = !passOver ? [] : [
-    ...listOpenCuts(records).filter(({ topic }) => isSelected(topic)).map((cut) => makePassedRecord(cut, "allowed")),
-    ...selected.map(({ source }) => PassedCutRecord.make(otherFlowCutKey(source), "allowed")),
+    ...listOpenCuts(records).filter(({ topic }) => isSelected(topic)).map((cut) => planPassing(cut, "allowed")),
+    ...selected.map(({ source }) => planPassingOtherFlow(source)),
     ...yield* planPassedOver(target, listPassedTargets(context, records, selected, named))
   ]
   const withOwnRecords = new Set<string>()
@@ -273,7 +276,7 @@ export const planResumeCuts = Effect.fnUntraced(function*(
     yield* Effect.forEach(
       stopped,
       Effect.fnUntraced(function*(topic) {
-        const promotedAt = PromotedRecord.get(records, [topic.source])
+        const { promotedAt } = readHistory(records).topic(topic.source)
         const known = stored.get(topic.source)?.filter(({ version }) => version === promotedAt) ?? []
         for (const cut of known.length > 0 ? known : mirrored.cutsOf(topic, promotedAt ?? nextVersion)) {
           const hasLaterRecords = offsetModeOf(flow).keepsOffsets && hasGrown(cut, mirrored.high)
@@ -287,8 +290,8 @@ export const planResumeCuts = Effect.fnUntraced(function*(
           const hasOwnRecords = hasLaterRecords && passedHistory === null
           if (hasOwnRecords) withOwnRecords.add(topic.source)
           else if (promotedAt === undefined && !mayBePromoted(topic.source)) continue
-          if (known.length === 0) before.push(makeCutRecord(cut))
-          if (passOver || !hasOwnRecords) after.push(makePassedRecord(cut, hasOwnRecords ? "allowed" : "empty"))
+          if (known.length === 0) before.push(planCut(cut))
+          if (passOver || !hasOwnRecords) after.push(planPassing(cut, hasOwnRecords ? "allowed" : "empty"))
         }
       }),
       { concurrency: CONCURRENCY, discard: true }

@@ -10,7 +10,6 @@ import type { CommandSender } from "../../../flow/commands/sender.ts"
 import { connectFlow } from "../../../flow/connect.ts"
 import { reportWrittenStandby } from "../../../failover/blockFindings.ts"
 import { findWrittenTopics } from "../read/writtenTopics.ts"
-import { listStoredTopics } from "../../../topics/storedTopics.ts"
 import { orIfDenied } from "../../../kafka/wire/denied.ts"
 import type { AclSite } from "../../../acls/applySteps.ts"
 import type { FlowSide } from "../../../acls/principals.ts"
@@ -20,6 +19,7 @@ import { LAST_REFRESH, makePermission } from "../../../topics/permission.ts"
 import { ACL_APIS, listUnanswered, recordUnanswered } from "../../../flow/control/unansweredRequests.ts"
 import { makeWaitReporter } from "./lateRequests.ts"
 import { planStandbyAccess, readStoredAcls } from "../../../flow/state/acls.ts"
+import { listStoredTopics } from "../../../flow/state/identities.ts"
 
 /** A command's reads and writes fail if the control topic is unusable, so there is no problem left to ask for. */
 export const toAclLog = ({ read, write }: CommandSender): AclLog => ({ read, write, problem: () => null })

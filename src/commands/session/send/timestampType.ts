@@ -3,7 +3,7 @@
  * sets the config once the flow has stopped writing. So the next `promote` or `reverse` finishes an interrupted one, and none
  * sets the config a second time. `resume` and `reverse` set CreateTime before a flow mirrors to a topic again.
  */
-import { Effect } from "effect"
+import { Effect, Schema } from "effect"
 import type { TopicSnapshot } from "../../../failover/snapshot.ts"
 import { type FlowTopic, isPromoted, toNames, type TopicInventory } from "../../../failover/topicInventory.ts"
 import { makeAdminCommand, toClusterAddress } from "../../../flow/findings/adminCommand.ts"
@@ -16,14 +16,27 @@ import { findTopics } from "../../../kafka/admin/findTopics.ts"
 import { poll } from "../../../kafka/wire/poll.ts"
 import { makeAppendTimeRule } from "../../../topics/appendTime.ts"
 import { APPEND_TIME, CREATE_TIME, TIMESTAMP_TYPE } from "../../../topics/configs.ts"
-import { AppendTimeRecord, ConfigBaselineRecord } from "../../../flow/state/topicRecords.ts"
 import type { DryRunOption, SendContext } from "../context.ts"
 import { makePermission } from "../../../topics/permission.ts"
 import { type ChangingRequest, trackRequest } from "../../../flow/control/unansweredRequests.ts"
 import { awaitLateRequests } from "./lateRequests.ts"
+import { defineKind, untilDeleted } from "../../../flow/control/recordKind.ts"
+import { json, OnePart, Text } from "../../../flow/control/fields.ts"
+import { findConfigBaseline } from "../../../topics/configBaseline.ts"
 
 /** Brokers learn of a config change a moment after the controller has accepted it. */
 const PROPAGATION = { intervalMs: 100, timeoutMs: 5_000 }
+
+/**
+ * [source topic]: its promotion gives LogAppendTime to the target topic with this name and id. `override` is what that
+ * topic had before, or null for the default. `isDue`: the command has yet to set the config.
+ */
+export const AppendTimeRecord = defineKind(
+  "append-time",
+  OnePart,
+  json(Schema.Struct({ target: Text, id: Text, override: Schema.NullOr(Text), isDue: Schema.Boolean })),
+  untilDeleted("topic")
+)
 
 type AppendTime = NonNullable<ReturnType<typeof AppendTimeRecord.get>> & { readonly source: string }
 
@@ -103,7 +116,7 @@ const listNeedingAppendTime = Effect.fnUntraced(
         .map(({ target }) => target)
     )
     const needing = pending.flatMap(({ source, target }) => {
-      const pair = ConfigBaselineRecord.get(records, [target])?.configs[TIMESTAMP_TYPE]
+      const pair = findConfigBaseline(records, target)?.configs[TIMESTAMP_TYPE]
       const override = pair?.target.isOverride === true ? CREATE_TIME : null
       return needsAppendTime(target, pair) && !stillWritten.has(target) ? [{ source, target, override }] : []
     })

@@ -2,7 +2,6 @@
 import { assert, describe } from "@effect/vitest"
 import { Effect } from "effect"
 import { isOperateOk, renderOperate } from "../operate.ts"
-import { ConfigBaselineRecord } from "../../../../src/flow/state/topicRecords.ts"
 import { listFindings } from "../../../../src/failover/assess.ts"
 import { WHOLE_FLOW } from "../../../../src/failover/scope.ts"
 import { readSnapshot } from "../../../../src/failover/snapshot.ts"
@@ -18,6 +17,7 @@ import { brokersOf, valuesOf } from "../../service/flowWorld.ts"
 import { assertNotStopped, assertStoppedBy, runLine, runRemedy } from "./commandLine.ts"
 import { makeLifecycleWorld } from "./world.ts"
 import { itVirtual } from "../../../kit/virtualTime.ts"
+import { ConfigBaselineRecord } from "../../../../src/topics/configBaseline.ts"
 
 const [HOUR, WEEK, YEAR] = ["3600000", "604800000", "31536000000"]
 const POLICY_VIOLATION = 44

@@ -3,7 +3,7 @@ import "../../../kit/virtualTime.ts"
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { provideTransforms } from "../../../../src/index.ts"
-import { listStoredGaps, toGapRecord } from "../../../../src/flow/state/storedGaps.ts"
+import { listStoredGaps, planGap } from "../../../../src/flow/state/storedGaps.ts"
 import { type LostOffsets, SourceEpochRecord } from "../../../../src/truncation/knownLogs.ts"
 import type { World } from "./recoveryWorld.ts"
 import { electUncleanly, inWorld, listReports, openControlLog, readCopy } from "./truncationWorld.ts"
@@ -22,7 +22,7 @@ const storeDoubt = Effect.fnUntraced(function*(world: World, { from, to }: LostO
       ...hasBatch && { lastBatch },
       doubt: { from, to, isTruncated: true }
     }),
-    toGapRecord({ ...at, ...report, kind: "truncated", from, to, generation: 0 })
+    planGap({ ...at, ...report, kind: "truncated", from, to, generation: 0 })
   ])
   return { controlLog, key }
 })

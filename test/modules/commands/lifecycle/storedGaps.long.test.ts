@@ -3,7 +3,7 @@ import { assert, describe, it } from "vitest"
 import { Effect } from "effect"
 import { alterGroupOffsets } from "../../../../src/kafka/admin/groups.ts"
 import { makeControlLog } from "../../../../src/flow/control/controlLog.ts"
-import { GapBaselineRecord, listStoredGaps, toGapRecord } from "../../../../src/flow/state/storedGaps.ts"
+import { GapBaselineRecord, listStoredGaps, planGap } from "../../../../src/flow/state/storedGaps.ts"
 import { listCodes, makeRecoveryWorld } from "./recoveryWorld.ts"
 import { valuesOf } from "../../service/flowWorld.ts"
 import { inVirtualTime } from "../../../kit/virtualTime.ts"
@@ -203,7 +203,7 @@ it("keeps the stored format", () => {
     `["source-gap","orders","id","2","deleted"]`,
     `{"from":3,"to":5,"records":2,"earlierRecords":1,"message":"m","isAccepted":false,"turn":0,"foundAtMs":7}`
   ] as const
-  assert.deepStrictEqual(listStoredGaps(new Map([record])).map(toGapRecord), [record])
+  assert.deepStrictEqual(listStoredGaps(new Map([record])).map(planGap), [record])
   assert.deepStrictEqual(GapBaselineRecord.make(["orders", "id"], [4, null]), [
     `["gap-baseline","orders","id"]`,
     "[4,null]"

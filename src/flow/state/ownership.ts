@@ -4,25 +4,34 @@
  *
  * The proof is one of these:
  * - The flow created the topic.
- * - The flow examined the topic when it first saw it, and found it unused or a copy that it may continue (examineTargets.ts).
+ * - The flow examined the topic when it first saw it, and found it unused or a copy that it may continue (topics/examineTargets.ts).
  * - A take-over from MirrorMaker or `reverse` has checked it.
  * - The operator has named it with `resume --pass-over`, or has accepted its copies with on.already.mirrored.
  * - A release without these rules has mirrored to it.
  *
- * The proof ends when the topic gets a new id, or when another flow promotes it (laterPromotions.ts).
+ * The proof ends when the topic gets a new id, or when another flow promotes it (topics/laterPromotions.ts).
  *
- * The topic refresh applies this to every topic (claimTargets.ts). The lanes and the syncs get only the topics that the flow may
- * write, each with its `use`. permission.ts says what they may do.
+ * The topic refresh applies this to every topic (topics/claimTargets.ts). The lanes and the syncs get only the topics that the flow may
+ * write, each with its `use`. topics/permission.ts says what they may do.
  */
-import { mayBeSameCluster } from "../config/sameCluster.ts"
-import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
-import { DirectionRecord, PassedOverRecord, PromotedRecord } from "../flow/state/commandRecords.ts"
-import type { TargetUse } from "../flow/state/topicStates.ts"
-import type { ControlRecords } from "../flow/control/recordKind.ts"
-import { isTopicId, wasRecreated } from "../kafka/wire/topicId.ts"
-import { CreatedTopicRecord, OwnershipRecord, TargetNamesRecord } from "../flow/state/topicRecords.ts"
-import { listEverStoredTopics, type StoredTopic } from "./storedTopics.ts"
-import { findTargetId, listStoredRoutes } from "./targetIds.ts"
+import { mayBeSameCluster } from "../../config/sameCluster.ts"
+import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
+import { DirectionRecord, PassedOverRecord, PromotedRecord } from "./commandRecords.ts"
+import type { TargetUse } from "./topicStates.ts"
+import type { ControlRecord, ControlRecords } from "../control/recordKind.ts"
+import { isTopicId, wasRecreated } from "../../kafka/wire/topicId.ts"
+import {
+  CreatedTopicRecord,
+  MergedTopicRecord,
+  OnlyCopyRecord,
+  OwnershipRecord,
+  OwnTopicsRecord,
+  type StoredOwnership,
+  type TargetRef
+} from "./topicRecords.ts"
+import { findTargetId, indexRoutes, listStoredRoutes } from "./routes.ts"
+import { listEverStoredTopics, type StoredTopic } from "./identities.ts"
+import { makeEarlierCopyFilter } from "./upgrade.ts"
 
 /** The cause in an OnlyCopyRecord that a flow has taken over from its predecessor, whose control records had the real ones. */
 export const INHERITED_CAUSE = "inherited"
@@ -46,7 +55,7 @@ export interface Ownership {
   readonly hasLaterRecords?: boolean
   /** The earlier mirror has put the copies of a key into another partition than its originals have. */
   readonly hasMovedKeys?: boolean
-  /** The flow owned the topic until `by` promoted it at these target offsets (laterPromotions.ts). */
+  /** The flow owned the topic until `by` promoted it at these target offsets (topics/laterPromotions.ts). */
   readonly cut?: ReadonlyArray<number>
   /** The flow owns the topic because it has created it. */
   readonly isCreated?: true
@@ -58,11 +67,6 @@ export interface Ownership {
 
 export const OWNED: Ownership = { use: "owned" }
 const CREATED: Ownership = { ...OWNED, isCreated: true }
-
-export interface TargetRef {
-  readonly name: string
-  readonly id: string
-}
 
 /** Whether another flow's cut is past the offsets at which an operator last gave the topic to this flow, if one has. */
 export const isLaterPromotion = (records: ControlRecords, target: TargetRef, cut: ReadonlyArray<number>): boolean => {
@@ -78,21 +82,13 @@ export const isLaterPromotion = (records: ControlRecords, target: TargetRef, cut
 
 /** Returns a function that gives a target topic's ownership, or null if nothing is stored about the topic. */
 export const indexOwnership = (records: ControlRecords): (target: TargetRef) => Ownership | null => {
-  // Most topics have a record of their own, and need none of these.
-  let routes: ReadonlyMap<string, ReturnType<typeof listStoredRoutes>> | undefined
+  const listRoutes = indexRoutes(records)
+  const isEarlierCopy = makeEarlierCopyFilter(records)
+  // Most topics have a record of their own, and do not need this.
   let opened: ReadonlySet<string> | undefined
-  let named: ReadonlySet<string | undefined> | undefined
-  const listRoutes = (name: string) =>
-    (routes ??= Map.groupBy(listStoredRoutes(records, ["target", "routed"]), ({ target }) => target)).get(name) ?? []
   const isOpened = (id: string): boolean => {
     opened ??= new Set(DirectionRecord.list(records).flatMap(([, { isOpen, targetId }]) => isOpen ? [targetId] : []))
     return isTopicId(id) && opened.has(id)
-  }
-  /** On a target without topic ids, an earlier release has stored only the name. */
-  const isMirroredByName = (name: string): boolean => {
-    if (listRoutes(name).length > 0 || CreatedTopicRecord.get(records, [name]) !== undefined) return false
-    named ??= new Set(TargetNamesRecord.list(records).map(([, names]) => names.at(-1)?.target))
-    return named.has(name)
   }
   return (target) => {
     const { id, name } = target
@@ -103,11 +99,9 @@ export const indexOwnership = (records: ControlRecords): (target: TargetRef) => 
     if (createdId !== undefined && !wasRecreated(createdId, id)) return CREATED
     // `resume --pass-over` or `reverse` has given the topic to the flow.
     if (PassedOverRecord.get(records, [name, id]) !== undefined || isOpened(id)) return OWNED
-    if (examined !== null && examined.use !== "shared") return examined
-    const isMirrored = listRoutes(name).some(({ targetId }) => !wasRecreated(targetId, id))
-    if (examined !== null) return isMirrored ? { ...examined, hasJoined: true } : examined
-    // This release stores the ownership before the route, so a route alone is from an earlier one.
-    return isMirrored || (stored === undefined && isMirroredByName(name)) ? OWNED : null
+    if (examined === null) return isEarlierCopy(target) ? OWNED : null
+    const hasJoined = examined.use === "shared" && listRoutes(name).some(({ targetId }) => !wasRecreated(targetId, id))
+    return hasJoined ? { ...examined, hasJoined } : examined
   }
 }
 
@@ -150,4 +144,55 @@ export const isWritable = (config: ResolvedConfig, flow: ResolvedFlow, ownership
   const isFanIn = use === "shared" &&
     (hasJoined || config.flows.some(({ name, target }) => name === by && mayBeSameCluster(config, target, flow.target)))
   return isFanIn || flow.onTargetInUse === "continue"
+}
+
+/** What the flow found when it last examined each target topic. */
+export const listExamined = (records: ControlRecords): ReadonlyArray<StoredOwnership & TargetRef> =>
+  OwnershipRecord.list(records).map(([[name], ownership]) => ({ ...ownership, name }))
+
+/** The target topics that had other producers' records when an operator gave them to the flow. */
+export const listGivenTargets = (records: ControlRecords): ReadonlyArray<TargetRef> =>
+  PassedOverRecord.list(records).map(([[name, id]]) => ({ name, id })).filter(({ id, name }) => {
+    const examined = OwnershipRecord.get(records, [name])
+    return examined?.id === id ? examined.use !== "owned" : CreatedTopicRecord.get(records, [name]) !== id
+  })
+
+/** Whether the stored use of a target topic must be replaced by this one. */
+export const hasUseChanged = (records: ControlRecords, { id, name }: TargetRef, { use }: Ownership): boolean => {
+  const earlier = OwnershipRecord.get(records, [name])
+  // After `resume --pass-over`, the record still shows that others have used the topic (`listGivenTargets`).
+  const isGiven = earlier?.id === id && PassedOverRecord.get(records, [name, id]) !== undefined
+  return earlier !== undefined && earlier.use !== use && !isGiven
+}
+
+export const planClaim = ({ id, name }: TargetRef, ownership: Ownership) =>
+  OwnershipRecord.make([name], { ...ownership, id })
+
+/** Drops the planned claims of these target topics. */
+export const omitClaims = (
+  changes: ReadonlyArray<ControlRecord>,
+  targets: ReadonlyArray<string>
+): ReadonlyArray<ControlRecord> => {
+  const keys = new Set(targets.map((target) => OwnershipRecord.tombstone([target])[0]))
+  return changes.filter(([key]) => !keys.has(key))
+}
+
+/** The flow has created the topic. */
+export const planCreatedTarget = ({ id, name }: TargetRef): ControlRecord => CreatedTopicRecord.make([name], id)
+
+/** Several flows have written different source topics to the topic. */
+export const planMergedTarget = ({ id, name }: TargetRef): ControlRecord => MergedTopicRecord.make([name], id)
+
+/** The topic may have the only copy of its records below `ends`. */
+export const planOnlyCopy = (
+  { id, name }: TargetRef,
+  causes: ReadonlyArray<string>,
+  ends: ReadonlyArray<number>
+): ControlRecord => OnlyCopyRecord.make([name], { id, causes, ends })
+
+/** Lists the topics of the target that the flow has never written. */
+export const planOwnTopics = (records: ControlRecords, onTarget: Iterable<TargetRef>): ControlRecord => {
+  const written = new Set(listStoredRoutes(records).map(({ targetId }) => targetId))
+  const own = [...onTarget].filter(({ id, name }) => !written.has(id) && !name.startsWith("__"))
+  return OwnTopicsRecord.make([], own.map(({ name }) => name))
 }
