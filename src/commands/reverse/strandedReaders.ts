@@ -1,11 +1,20 @@
-/** Finds the groups that stranded records affect. Changes nothing. */
+/**
+ * Finds the groups that stranded records affect, for the notes of `reverse`. Changes nothing.
+ *
+ * Suppose that east has failed with its offsets 98 and 99 stranded, and that clients have since written 98 to 149 on west.
+ *
+ * - On east, the old primary, a group may have read the stranded records before the failure (`listStrandedReaders`).
+ * - On west, the new primary, `--stranded mirror` appends their copies at 150 and 151. A group that has stopped at 120 has read 22 of
+ *   west's own records, and has yet to read those copies (`listStoppedReaders`).
+ */
 import { Effect } from "effect"
-import { between, size, subtract } from "../../util/offsetRanges.ts"
+import { between, size } from "../../util/offsetRanges.ts"
 import { partitionNameOf } from "../../kafka/wire/partitionName.ts"
 import type { StrandedPartition } from "./report.ts"
 import type { ConnectedDirection, Reversal } from "./reversal.ts"
 import { readGroups } from "../session/read/flowParts.ts"
 import type { Direction } from "../../flow/state/commandRecords.ts"
+import { countOwnOffsets } from "../../flow/state/directions.ts"
 
 /** A group without members, and how many of the new primary's own records it has read in a topic with stranded records. */
 export interface StoppedReader {
@@ -22,22 +31,40 @@ export interface StrandedReader {
   readonly unread: number
 }
 
-/** Reads the offsets of the synced groups on a direction's source. `promote` reports a group whose offsets cannot be read. */
-const readPositions = Effect.fnUntraced(function*(
-  { session }: ConnectedDirection,
-  onlyStopped: boolean
-) {
+/** A synced group on one cluster. */
+interface Reader {
+  readonly group: string
+  /** It has no members, or that is unknown. */
+  readonly isStopped: boolean
+  /** The topics in which it has offsets. */
+  readonly topics: ReadonlySet<string>
+  /** 0 if it has no offset in the partition. */
+  readonly findOffset: (at: StrandedPartition) => number
+}
+
+/** Reads the synced groups on a direction's source. `promote` reports a group whose offsets cannot be read. */
+const readSourceGroups = Effect.fnUntraced(function*({ session }: ConnectedDirection) {
   // The control records name the flow's earlier groups, which belong to no application.
   yield* session.reader.controlLog.read
-  return (yield* readGroups(session, "source", { skipsUnreadable: true }))
-    .filter(({ empty, exclusion }) => exclusion === null && (!onlyStopped || empty !== false))
-    .map(({ id, positions }) => ({ group: id, positions: new Map(positions?.map((at) => [partitionNameOf(at), at])) }))
+  const groups = yield* readGroups(session, "source", { skipsUnreadable: true })
+  return groups.filter(({ exclusion }) => exclusion === null).map(({ empty, id, positions }): Reader => {
+    const offsets = new Map(positions?.map((at) => [partitionNameOf(at), at.offset]))
+    return {
+      group: id,
+      isStopped: empty !== false,
+      topics: new Set(positions?.map(({ topic }) => topic)),
+      findOffset: (at) => offsets.get(partitionNameOf(at)) ?? 0
+    }
+  })
 })
 
 const sumOver = (partitions: ReadonlyArray<StrandedPartition>, count: (at: StrandedPartition) => number): number =>
   partitions.reduce((sum, at) => sum + count(at), 0)
 
-/** A group with members reads the copies of stranded records at once, so only stopped ones are listed. */
+/**
+ * `directions` has, by topic, the openings that the opposite direction will get. They show which offsets of the new primary hold its
+ * own records. A group with members reads the copies of stranded records at once, so only stopped ones are listed.
+ */
 export const listStoppedReaders = Effect.fnUntraced(function*(
   { opposite }: Reversal,
   stranded: ReadonlyArray<StrandedPartition>,
@@ -45,31 +72,32 @@ export const listStoppedReaders = Effect.fnUntraced(function*(
 ) {
   if (stranded.length === 0) return []
   const byTopic = [...Map.groupBy(stranded, ({ topic }) => topic)]
-  return (yield* readPositions(opposite, true)).flatMap(({ group, positions }) => {
-    const countRead = (at: StrandedPartition): number => {
-      const { backlog, done = [] } = directions.get(at.topic)?.partitions[at.partition] ?? {}
-      return size(subtract(between(backlog?.from ?? 0, positions.get(partitionNameOf(at))?.offset ?? 0), done))
-    }
-    return byTopic
-      .map(([topic, partitions]): StoppedReader => ({ group, topic, records: sumOver(partitions, countRead) }))
-      .filter(({ records }) => records > 0)
-  })
+  const onNewPrimary = yield* readSourceGroups(opposite)
+  return onNewPrimary.filter(({ isStopped }) => isStopped).flatMap(({ findOffset, group }) =>
+    byTopic.flatMap(([topic, partitions]): ReadonlyArray<StoppedReader> => {
+      const openings = directions.get(topic)?.partitions
+      const records = sumOver(partitions, (at) => countOwnOffsets(openings?.[at.partition], findOffset(at)))
+      return records > 0 ? [{ group, topic, records }] : []
+    })
+  )
 })
 
+/** The stranded records begin at `at.offset`. Markers take offsets too, so the result is an upper bound. */
+const countReadStranded = (at: StrandedPartition, groupOffset: number): number =>
+  Math.min(at.records, size(between(at.offset, groupOffset)))
+
+/** Lists each group of the old primary with each topic that it consumes, and that has stranded records. */
 export const listStrandedReaders = Effect.fnUntraced(function*(
   reversal: Reversal,
   stranded: ReadonlyArray<StrandedPartition>
 ) {
   if (stranded.length === 0) return []
   const byTopic = [...Map.groupBy(stranded, ({ topic }) => topic)]
-  const groups = yield* readPositions(reversal, false)
-  return groups.flatMap(({ group, positions }) => {
-    const countRead = (at: StrandedPartition): number =>
-      Math.min(at.records, size(between(at.offset, positions.get(partitionNameOf(at))?.offset ?? 0)))
-    const consumed = new Set(positions.values().map(({ topic }) => topic))
-    return byTopic.filter(([topic]) => consumed.has(topic)).map(([topic, partitions]): StrandedReader => {
-      const read = sumOver(partitions, countRead)
+  const onOldPrimary = yield* readSourceGroups(reversal)
+  return onOldPrimary.flatMap(({ findOffset, group, topics }) =>
+    byTopic.filter(([topic]) => topics.has(topic)).map(([topic, partitions]): StrandedReader => {
+      const read = sumOver(partitions, (at) => countReadStranded(at, findOffset(at)))
       return { group, topic, read, unread: sumOver(partitions, ({ records }) => records) - read }
     })
-  })
+  )
 })

@@ -3,7 +3,7 @@
  *
  * A consumer group member chooses its own position. A share group's offsets can be set only while it has no members. Otherwise
  * it starts at the earliest offset, and the lanes acknowledge the records before the start without mirroring them. A
- * SkipToStartRecord in the control topic tells them to.
+ * record in the control topic tells them to.
  *
  * A group that already has offsets for a topic is never moved.
  */
@@ -95,7 +95,7 @@ const startUnreadTopics = Effect.fnUntraced(
   }
 )
 
-/** Share mode: acknowledges the offsets before a SkipToStartRecord, and passes only the others to the lane. A replay overrides it. */
+/** Share mode: acknowledges the offsets before the stored start, and passes only the others to the lane. A replay overrides it. */
 export const withStartFilter = <E>(
   source: Source<E>,
   controlLog: ControlLog,
