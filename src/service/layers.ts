@@ -70,12 +70,12 @@ import { blockNewTopics } from "../acls/changeBlocks.ts"
 import { protectNewTopics, protectOwnTopics } from "../acls/protectTopics.ts"
 import { planOnlyCopyRecords } from "../differences/onlyCopies.ts"
 import { findUnreadableSources } from "../topics/unreadableSources.ts"
-import { planSourceChange } from "../topics/sourceCluster.ts"
 import { requireOwnSource } from "./replacedClusters.ts"
 import { planInheritedOffsets } from "../sync/inheritedOffsets.ts"
 import { adoptMovedTopics } from "../start/movedTopics.ts"
 import { planCohort } from "../sync/rebuiltSource.ts"
 import type { ConnectedFlow } from "../topics/connectedFlow.ts"
+import { planSourceChange } from "../flow/state/identities.ts"
 
 const makeFlow = Effect.fnUntraced(function*(config: ResolvedConfig, handle: FlowHandle) {
   const { groupId, groupProtocol, source } = handle.flow
