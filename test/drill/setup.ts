@@ -197,8 +197,8 @@ export const renderFile = (setup: Setup, settings: Settings, { acls, bootstrap, 
         ...routes.map(({ topic }) => topic),
         ...setup.layout === "one-flow" ? [`${prefix}(${LIVE_TOPICS.join("|")})`] : []
       ],
-      // A group has one protocol, so changing the protocol takes a new group.
-      ...setup.isMinimal === true && (settings["group.protocol"] ?? "share") === "share"
+      // A group has one protocol, so changing the protocol takes a new group. Two flows from one source need their own.
+      ...setup.isMinimal === true && setup.layout !== "two-flows" && (settings["group.protocol"] ?? "share") === "share"
         ? {}
         : { "group.id": `onceover-${name}-${String(settings["group.protocol"] ?? "share")}` },
       ...keepsNames(setup) ? { "replication.policy": "identity" } : {},
