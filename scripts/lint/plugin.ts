@@ -4,12 +4,14 @@
  * - onceover/layers: imports in src go downward only, as `LAYERS` defines (docs/design/architecture.md).
  * - onceover/siblings: no two folders of src with the same parent import each other (siblingRule.ts).
  * - onceover/session: commands reach a flow through its session, and do not assemble its internals (sessionRule.ts).
+ * - onceover/state: only src/flow/state imports a kind of control record (stateRule.ts).
  * - onceover/edges: only edge files use the real clock, randomness, the console and the environment, so that the rest
  *   runs unchanged in the simulation's virtual time.
  */
 import { dirname, relative, resolve, sep } from "node:path"
 import { findSessionBypass } from "./sessionRule.ts"
 import { findMutualImport } from "./siblingRule.ts"
+import { findRawRecord } from "./stateRule.ts"
 
 const projectRoot = resolve(import.meta.dirname, "../..")
 
@@ -191,4 +193,10 @@ const session = makeImportRule((from, to, node) =>
     : []
 )
 
-export default { meta: { name: "onceover" }, rules: { layers, siblings, session, edges } }
+const state = makeImportRule((from, to, node) =>
+  folderOf(from) !== undefined && !pathOf(from).startsWith("src/flow/state/")
+    ? listImportedValues(node).flatMap((name) => findRawRecord(to, name) ?? [])
+    : []
+)
+
+export default { meta: { name: "onceover" }, rules: { layers, siblings, session, state, edges } }

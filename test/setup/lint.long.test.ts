@@ -93,6 +93,21 @@ describe("imports go downward only", () => {
   })
 })
 
+describe("raw control records stay in src/flow/state", () => {
+  const kinds = `export const PauseRecord = defineKind("pause")\nexport const isPaused = () => true\n`
+  const lintImport = (place: string, path: string, name: string): string =>
+    lint(place, `export { ${name} } from "${path}/kinds.ts"\n`, [], { "src/flow/state/kinds.ts": kinds })
+
+  it("another folder may import a view, but no kind", () => {
+    assert.include(lintImport("src/topics", "../../flow/state", "PauseRecord"), "PauseRecord is a raw kind")
+    assert.notInclude(lintImport("src/topics", "../../flow/state", "isPaused"), "raw kind")
+  })
+
+  it("the model may import a kind", () => {
+    assert.notInclude(lintImport("src/flow/state", "..", "PauseRecord"), "raw kind")
+  })
+})
+
 describe("sibling folders do not import each other", () => {
   const lintBeside = (place: string, other: string, back: string): string =>
     lint(place, `export * from "../other/${other}"\n`, [], { [`${place}/other/${other}`]: back })

@@ -1,6 +1,6 @@
 /**
- * Defines a kind of control record. A key is a JSON array of strings: the kind, then what the record is about. Each folder
- * defines the kinds that it owns, usually in its controlRecords.ts. They are stored formats: add kinds and optional fields,
+ * Defines a kind of control record. A key is a JSON array of strings: the kind, then what the record is about. flow/state
+ * defines the kinds that several files need, and any other kind is private to its file. They are stored formats: add kinds and optional fields,
  * and never change one (test/compatibility has their bytes).
  */
 import { Option, Schema } from "effect"
