@@ -195,7 +195,7 @@ const session = makeImportRule((from, to, node) =>
 
 const state = makeImportRule((from, to, node) =>
   folderOf(from) !== undefined && !pathOf(from).startsWith("src/flow/state/")
-    ? listImportedValues(node).flatMap((name) => findRawRecord(to, name) ?? [])
+    ? listImportedValues(node).flatMap((name) => findRawRecord(to, name ?? "") ?? [])
     : []
 )
 

@@ -6,8 +6,8 @@ const DEFINITION = /^export const (\w+)(?::[^=]+)? = defineKind\b/gm
 const listKinds = (file: string): ReadonlyArray<string> =>
   existsSync(file) ? Array.from(readFileSync(file, "utf8").matchAll(DEFINITION), ([, name = ""]) => name) : []
 
-/** Why a file outside src/flow/state may not import the value `name` from this file, or undefined if it may. Null: all exports. */
-export const findRawRecord = (file: string, name: string | null): string | undefined => {
-  const kind = listKinds(file).find((defined) => name === null || defined === name)
-  return kind && `${kind} is a raw kind of control record: use a view or a change of src/flow/state, or add one there.`
-}
+/** Why a file outside src/flow/state may not import the value `name` from this file, or undefined if it may. */
+export const findRawRecord = (file: string, name: string): string | undefined =>
+  listKinds(file).includes(name)
+    ? `${name} is a raw kind of control record: use a view or a change of src/flow/state, or add one there.`
+    : undefined
