@@ -21,7 +21,7 @@ const acknowledged = (
 ): void => {
   const of = (type: OffsetAck["type"]): number => size(acks.filter((s) => s.type === type))
   // Failed acknowledgements are all subtracted from the accepts, because nearly all of them are accepts.
-  const accepted = Math.max(0, of("accept") + of("gap") - summary.refused)
+  const accepted = Math.max(0, of("accept") - summary.refused)
   if (accepted > 0) metrics.recordsAcknowledged(accepted, (wallMs - delivery.acquiredAtMs) / MILLIS)
   const released = of("release")
   if (released > 0) metrics.recordsReleased(released)

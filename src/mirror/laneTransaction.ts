@@ -3,10 +3,10 @@ import { Effect } from "effect"
 import type { BindingStopped, BoundTransaction, OutputOffset, StagedRange } from "../txn/binding.ts"
 import { isMissing, type ProduceFailure, type ProducerError } from "../txn/producer/produceErrors.ts"
 import type { Outgoing, ProduceOutcome } from "../txn/producer/produceState.ts"
-import { EMPTY, fromOffsets, overlaps, type RangeSet, rangeSet, union } from "../util/offsetRanges.ts"
+import { EMPTY, fromOffsets, type OffsetRange, overlaps, type RangeSet, rangeSet, union } from "../util/offsetRanges.ts"
 import { monotonicMs } from "../kafka/wire/retry.ts"
 import type { CopyUnit, Output } from "./copy/copyUnit.ts"
-import type { Delivery, OffsetAck } from "./sources/delivery.ts"
+import type { Delivery, OffsetAck, OffsetAckType } from "./sources/delivery.ts"
 import type { LaneEvents } from "./laneEvents.ts"
 import type { Attempt } from "./queue.ts"
 import type { TransactionBudget } from "./transactionBudget.ts"
@@ -40,18 +40,19 @@ export interface CompletedUnit {
 
 /** Merges adjacent ranges. Overlapping ones stay separate, so that the binding can reject a duplicate offset. */
 const mergeAdjacent = (acks: ReadonlyArray<OffsetAck>): ReadonlyArray<OffsetAck> => {
-  const all: Array<OffsetAck> = []
-  for (const one of acks.toSorted((a, b) => a.first - b.first)) {
+  if (acks.length <= 1) return acks
+  const all: Array<{ first: number; last: number; type: OffsetAckType }> = []
+  for (const { first, last, type } of acks.toSorted((a, b) => a.first - b.first)) {
     const before = all.at(-1)
-    if (before?.type === one.type && before.last + 1 === one.first) all[all.length - 1] = { ...before, last: one.last }
-    else all.push(one)
+    if (before?.type === type && before.last + 1 === first) before.last = last
+    else all.push({ first, last, type })
   }
   return all
 }
 
-/** Merges adjacent ranges of any type. A compacted topic would otherwise have two ranges for each record. */
-export const mergeAsAccepted = (acks: ReadonlyArray<OffsetAck>): ReadonlyArray<OffsetAck> =>
-  acks.length === 1 ? acks : mergeAdjacent(acks.map(({ first, last }) => ({ first, last, type: "accept" })))
+/** Merges adjacent ranges of any type. */
+export const mergeAsAccepted = (ranges: ReadonlyArray<OffsetRange>): ReadonlyArray<OffsetAck> =>
+  mergeAdjacent(ranges.map(({ first, last }) => ({ first, last, type: "accept" })))
 
 /**
  * Groups acknowledgements by delivery, in order, and merges adjacent ranges of the same type. Hundreds of batches then make
@@ -153,12 +154,14 @@ export class LaneTransaction implements Attempt {
     return this.#duplicates.has(delivery)
   }
 
-  /** Adds the offsets of a `CopyUnit` whose records are all written or diverted. */
+  /**
+   * Adds the offsets of a `CopyUnit` whose records are all written or diverted. Offsets without a record are accepted with the
+   * others. The acknowledge type "gap" has the same effect, but would make the lane and the broker track each offset of a compacted topic.
+   */
   complete(delivery: Delivery, unit: CopyUnit | null, diverted: ReadonlyArray<DivertedRecord> = []): void {
     const acks = [
-      ...(unit?.accept ?? []).map(({ first, last }): OffsetAck => ({ first, last, type: "accept" })),
-      ...fromOffsets(diverted.map(({ offset }) => offset)).map((range): OffsetAck => ({ ...range, type: "reject" })),
-      ...(unit?.gaps ?? []).map(({ first, last }): OffsetAck => ({ first, last, type: "gap" }))
+      ...unit === null ? [] : mergeAsAccepted(unit.accept.concat(unit.gaps)),
+      ...fromOffsets(diverted.map(({ offset }) => offset)).map((range): OffsetAck => ({ ...range, type: "reject" }))
     ]
     if (acks.length > 0) this.completed.push({ delivery, acks, unit, diverted })
   }

@@ -83,10 +83,8 @@ export const deliveryBelow = (delivery: Delivery, offset: number): Delivery =>
   deliveryWithin(delivery, offset > 0 ? [{ first: 0, last: offset - 1 }] : [])
 
 export type OffsetAckType =
-  /** Mirrored, or deliberately left out (filtered, skipped by errors.tolerance). */
+  /** Mirrored, deliberately left out (filtered), or without a record (compaction, control records, aborted transactions). */
   | "accept"
-  /** Offsets without a record: compaction, control records, aborted transactions. */
-  | "gap"
   /** Released for redelivery. In consumer mode, so are all later offsets of the partition. */
   | "release"
   /** Will never be mirrored: went to the dead-letter topic, or was skipped. */

@@ -8,6 +8,7 @@ import {
   type ShareConsumerSettings,
   type ShareEvent
 } from "../../share/consumer.ts"
+import type { AckPart } from "../../share/ack/ackBatches.ts"
 import type { ShareError } from "../../share/errors.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
 import { backoffCeilingMs } from "../../kafka/wire/retry.ts"
@@ -46,7 +47,7 @@ const parseBatches = ({ ranges, records }: Acquired): ReadonlyArray<BatchView> |
   }
 }
 
-/** Drops control batches. copy.ts acknowledges offsets without a data batch as gaps. */
+/** Drops control batches. copy.ts counts offsets without a data batch as gaps. */
 const toDelivery = (acquired: Acquired): Delivery => {
   const found = parseBatches(acquired)
   acquired.dropRecords()
@@ -90,7 +91,7 @@ const acknowledgeWithRetry = Effect.fnUntraced(function*(
   onEvent: ShareSourceOptions["onEvent"]
 ): Effect.fn.Return<ReadonlyArray<AckResult>> {
   const final: Array<AckResult> = []
-  let open: ReadonlyArray<OffsetAck> = acks
+  let open: ReadonlyArray<AckPart> = acks
   for (let attempt = 0;; attempt++) {
     const results = yield* consumer.acknowledge(acquired, open)
     for (const result of results) if (!result.held) final.push(result)

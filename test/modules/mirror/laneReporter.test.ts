@@ -14,7 +14,7 @@ const UNIT = { ...makeUnitWithoutOutput([]), records: 3, bytes: 70, oldestTimest
 const MIRRORED = { recordsMirrored: ["copy", 0, 3, 70], replicationLatency: ["copy", 4, 2, 3] }
 const ACKS = [
   { first: 0, last: 3, type: "accept" },
-  { first: 4, last: 6, type: "gap" },
+  { first: 4, last: 6, type: "accept" },
   { first: 7, last: 8, type: "reject" },
   { first: 9, last: 9, type: "release" }
 ] as const

@@ -200,7 +200,7 @@ describe("checking for archived records", () => {
         for (const delivery of yield* repairs.take) {
           looks.push(delivery)
           done = union(done, rangeSet(delivery.ranges))
-          repairs.acknowledge(delivery, delivery.ranges.map(({ first, last }) => ({ first, last, type: "gap" })))
+          repairs.acknowledge(delivery, delivery.ranges.map(({ first, last }) => ({ first, last, type: "accept" })))
         }
       }
       assert.deepStrictEqual(looks.map(({ ranges }) => ranges.map(({ first }) => first)), [
