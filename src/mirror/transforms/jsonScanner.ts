@@ -47,15 +47,19 @@ const skipEscape = (bytes: Buffer, at: number): number => {
   return at + 5
 }
 
+/** By byte: 1 if it stands for itself in a string. One lookup is faster than three comparisons. */
+const IS_TEXT = Uint8Array.from({ length: 256 }, (_, byte) => Number(byte >= SPACE && byte !== QUOTE && byte !== BACKSLASH))
+
 export const skipString = (bytes: Buffer, from: number): number => {
   if (byteAt(bytes, from) !== QUOTE) rejectJson()
-  for (let at = from + 1; at < bytes.length;) {
-    const byte = bytes[at++] as number
-    if (byte === QUOTE) return at
-    if (byte === BACKSLASH) at = skipEscape(bytes, at)
-    else if (byte < SPACE) break
+  const { length } = bytes
+  const isText = IS_TEXT
+  for (let at = from + 1;; at = skipEscape(bytes, at + 1)) {
+    while (at < length && isText[bytes[at] as number] === 1) at++
+    const byte = byteAt(bytes, at)
+    if (byte === QUOTE) return at + 1
+    if (byte !== BACKSLASH) return rejectJson()
   }
-  return rejectJson()
 }
 
 /** Skips the colon after a member's name, with the spaces around it. */
@@ -140,4 +144,23 @@ export const isPlainOrList = (bytes: Buffer, from: number): boolean => {
 export const decodeString = (bytes: Buffer, from: number, to: number): string => {
   const text = bytes.toString("utf8", from + 1, to - 1)
   return text.includes("\\") ? JSON.parse(`"${text}"`) as string : text
+}
+
+const MAX_KNOWN_NAME_BYTES = 64
+/** By a hash of their length and two bytes. Each has one character for each of its bytes, so it is ASCII without escapes. */
+const knownNames = Array.from({ length: 256 }, () => "")
+
+/** Decodes a member's name. Documents repeat a few names, and comparing their bytes costs far less than decoding them. */
+export const decodeName = (bytes: Buffer, from: number, to: number): string => {
+  const length = to - from - 2
+  const slot = (length * 37 + byteAt(bytes, from + 1) * 11 + byteAt(bytes, to - 2)) & 0xff
+  const known = knownNames[slot] as string
+  if (known.length === length) {
+    let n = 0
+    while (n < length && known.charCodeAt(n) === bytes[from + 1 + n]) n++
+    if (n === length) return known
+  }
+  const name = decodeString(bytes, from, to)
+  if (name.length === length && length <= MAX_KNOWN_NAME_BYTES) knownNames[slot] = name
+  return name
 }

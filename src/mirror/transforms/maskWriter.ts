@@ -8,7 +8,7 @@ import {
   CLOSE_ARRAY,
   closerOf,
   COMMA,
-  decodeString,
+  decodeName,
   InvalidJson,
   isPlainOrList,
   NULL,
@@ -176,7 +176,7 @@ export class MaskWriter {
     let name: string | null = null
     if (isArray) name = String(container.count)
     else if (container.schema !== null || mayDescend(container.nodes, byteAt(bytes, nameAt + 1))) {
-      name = decodeString(bytes, nameAt, nameEnd)
+      name = decodeName(bytes, nameAt, nameEnd)
     }
     container.count++
     const treatment = this.#match(container, name, matches)

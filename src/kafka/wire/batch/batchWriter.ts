@@ -80,8 +80,8 @@ const fieldSize = (bytes: Buffer | null): number => bytes === null ? 1 : varintS
 const writeField = (out: Buffer, bytes: Buffer | null, position: number): number => {
   if (bytes === null) return writeVarint(out, -1, position)
   const from = writeVarint(out, bytes.length, position)
-  // For short fields, a loop is faster than calling Buffer.copy.
-  if (bytes.length > 32) bytes.copy(out, from)
+  // For short fields, a loop is faster than a call.
+  if (bytes.length > 32) out.set(bytes, from)
   else for (let i = 0; i < bytes.length; i++) out[from + i] = bytes[i] as number
   return from + bytes.length
 }
@@ -175,7 +175,9 @@ export class BatchWriter {
   }
 
   add({ headers, key, timestamp, value }: RecordContent): void {
-    const out = this.#begin(timestamp, fieldSize(key) + fieldSize(value), headers)
+    // Arithmetic on a bigint allocates.
+    const time = Number(timestamp)
+    const out = this.#begin(Number.isSafeInteger(time) ? time : timestamp, fieldSize(key) + fieldSize(value), headers)
     this.bytes = writeField(out, value, writeField(out, key, this.bytes))
     this.#end(out, headers)
   }
