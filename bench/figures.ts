@@ -42,13 +42,15 @@ export interface Sample {
 /** The measuring window, as fractions of the backlog. It leaves out startup, and the wait for the last linger or commit. */
 const WINDOW = { from: 0.2, to: 0.99 }
 
+export class RunTooShort extends Error {}
+
 /** `bytes` is the size of all values of the backlog. */
 export const computeThroughput = (samples: ReadonlyArray<Sample>, bytes: number): Omit<Throughput, "peakMb"> => {
   const total = samples.at(-1)?.offsets ?? 0
   const inside = samples.filter(({ offsets }) => offsets >= total * WINDOW.from && offsets < total * WINDOW.to)
   const [first, last] = [inside[0], inside.at(-1)]
   if (first === undefined || last === undefined || first.offsets === last.offsets) {
-    throw new Error("the run was too short to measure; raise --size")
+    throw new RunTooShort("the run was too short to measure; raise --size")
   }
   const copied = bytes * (last.offsets - first.offsets) / total
   const seconds = (last.atMs - first.atMs) / 1000

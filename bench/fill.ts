@@ -10,26 +10,24 @@ import type { Backlog, Workload } from "./shapes.ts"
 /** Fills the topics `${prefix}0`, `${prefix}1` and so on. Returns the digest of each partition. */
 export type Fill = (prefix: string, workload: Workload, load: Backlog) => Promise<ReadonlyArray<Digest>>
 
-const startProducer = (session: Session): Child => {
-  const values = join(session.folder, "values.jsonl")
-  writeFileSync(values, makeValues().join("\n"))
-  return session.spawnJava([
+const startProducer = (session: Session): Child =>
+  session.spawnJava([
     "-cp",
     join(projectRoot, ".tools/kafka", versions.kafka, "libs/*"),
     join(import.meta.dirname, "Fill.java"),
-    session.source.bootstrap,
-    values
+    session.source.bootstrap
   ])
-}
 
 export const makeFill = (session: Session): Fill => {
+  const usualValues = join(session.folder, "values.jsonl")
+  writeFileSync(usualValues, makeValues().join("\n"))
   let producer: Child | undefined
   return async (prefix, { codec, partitions, topics }, load) => {
     const { batchSize, records, schemaId = 0, uncompressedLimit = false, valueBytes = VALUE_BYTES } = load
+    const { headers = 0, isSequential = false, keptEvery = 1, transactionRecords = 0, valuesFile = usualValues } = load
     if (producer?.running() !== true) producer = startProducer(session)
-    producer.send(
-      [prefix, topics, partitions, records, uncompressedLimit, schemaId, codec, batchSize, valueBytes].join(" ")
-    )
+    const shape = [prefix, topics, partitions, records, uncompressedLimit, schemaId, codec, batchSize, valueBytes]
+    producer.send([...shape, valuesFile, headers, transactionRecords, keptEvery, isSequential].join("\t"))
     return JSON.parse(await producer.nextLine("digests ")) as ReadonlyArray<Digest>
   }
 }

@@ -10,7 +10,7 @@ import { compilerSeconds, cpuSeconds, peakMb, resetPeak } from "./proc.ts"
 import type { ReadRequest } from "./readTarget.ts"
 import { VALUE_BYTES } from "./records.ts"
 import type { Session } from "./session.ts"
-import type { Backlog, Steady } from "./shapes.ts"
+import type { Backlog, Steady, Workload } from "./shapes.ts"
 import { createShareGroup, createTopics, deleteNamed, sumEndOffsets, withAdmin } from "./topics.ts"
 
 export interface Run {
@@ -46,12 +46,26 @@ const runScript = async <A>(session: Session, script: string, request: object, l
   return JSON.parse(await child.nextLine(linePrefix).finally(() => child.stop("SIGKILL"))) as A
 }
 
+/** The target topics of a backlog. */
+export interface Backlogged {
+  readonly prefix: string
+  readonly workload: Workload
+}
+
+const targetOf = ({ job, program }: Run): Backlogged => ({ prefix: program.targetPrefix(job), workload: job.workload })
+
 /** Samples until the backlog is committed on the target, or until the mirror has been writing for `limitMs`. */
-const sampleBacklog = ({ job, program, session }: Run, mirror: Mirror, records: number, limitMs = Infinity) =>
+export const sampleBacklog = (
+  session: Session,
+  { prefix, workload }: Backlogged,
+  mirror: Pick<Mirror, "output" | "pid" | "running">,
+  records: number,
+  limitMs = Infinity
+) =>
   withAdmin(session.target, async (admin): Promise<ReadonlyArray<Sample>> => {
-    const sumOffsets = (committed: boolean) => sumEndOffsets(admin, program.targetPrefix(job), job.workload, committed)
+    const sumOffsets = (committed: boolean) => sumEndOffsets(admin, prefix, workload, committed)
     // Sampling many partitions would take CPU time from the mirror.
-    const intervalMs = job.workload.topics > 100 ? 250 : 50
+    const intervalMs = workload.topics > 100 || workload.partitions > 100 ? 250 : 50
     const samples: Array<Sample> = []
     let firstWrite = Infinity
     let lastWrite = performance.now()
@@ -102,7 +116,7 @@ export const warmUp = (run: Run, { records }: Backlog, limitMs: number): Promise
     const pids = [mirror.pid, ...run.session.localClusters.flatMap((cluster) => cluster.pids)]
     const readCompiling = () => pids.reduce((sum, pid) => sum + compilerSeconds(pid), 0)
     const [startedAtMs, before] = [performance.now(), readCompiling()]
-    const samples = await sampleBacklog(run, mirror, records, limitMs)
+    const samples = await sampleBacklog(run.session, targetOf(run), mirror, records, limitMs)
     const compilerCores = (readCompiling() - before) * 1000 / (performance.now() - startedAtMs)
     const first = samples.find(({ offsets }) => offsets > 0)
     const last = samples.find(({ offsets }) => offsets === samples.at(-1)?.offsets)
@@ -115,7 +129,7 @@ export const measureBacklog = (
   sent: ReadonlyArray<Digest>
 ): Promise<Throughput> =>
   withMirror(run, async (mirror) => {
-    const samples = await sampleBacklog(run, mirror, records)
+    const samples = await sampleBacklog(run.session, targetOf(run), mirror, records)
     const figures = { ...computeThroughput(samples, records * valueBytes), peakMb: peakMb(mirror.pid) }
     assertSameRecords(sent, await readTarget(run, mirror))
     return figures

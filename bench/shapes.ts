@@ -23,6 +23,16 @@ export interface Backlog {
   readonly uncompressedLimit?: boolean
   /** If set, values start with a zero byte and this id, as a Schema Registry serializer writes them. */
   readonly schemaId?: number
+  /** A file with one value in each line. Default: the values of records.ts. */
+  readonly valuesFile?: string
+  /** How many headers each record has. */
+  readonly headers?: number
+  /** Writes transactions of this many records. */
+  readonly transactionRecords?: number
+  /** Only one record in this many has a key of its own, and a last record closes each segment, so that the cleaner removes the others. */
+  readonly keptEvery?: number
+  /** Fills one partition after another, so that large batches become full. */
+  readonly isSequential?: boolean
 }
 
 export interface Steady {

@@ -1,7 +1,8 @@
 /** MirrorMaker 2's source connector, in a Connect worker that stays up between runs so that its JVM is warm. */
 import { execFileSync } from "node:child_process"
-import { writeFileSync } from "node:fs"
-import { join } from "node:path"
+import { mkdirSync, writeFileSync } from "node:fs"
+import { basename, join } from "node:path"
+import { jdkCommand } from "../../test/kit/broker.ts"
 import { projectRoot, versions } from "../../test/kit/paths.ts"
 import { releasePorts, takePorts } from "../../test/kit/ports.ts"
 import { until } from "../../test/kit/until.ts"
@@ -95,17 +96,22 @@ export const classPath = (): string => {
   return [join(jars.trim(), "*"), ...logging].join(":")
 }
 
-/** A folder of compiled classes, and the connector settings that use them. */
-export interface Plugin {
-  readonly folder: string
-  readonly settings: Settings
+/** Compiles a Connect transform, whose path is relative to bench/. Returns the folder for the class path. */
+export const compilePlugin = (session: Session, path: string): string => {
+  const folder = join(session.folder, session.uniqueName())
+  const services = join(folder, "META-INF/services")
+  mkdirSync(services, { recursive: true })
+  writeFileSync(join(services, "org.apache.kafka.connect.transforms.Transformation"), `${basename(path, ".java")}\n`)
+  const source = join(projectRoot, "bench", path)
+  execFileSync(jdkCommand("javac"), ["-proc:none", "-cp", classPath(), "-d", folder, source], { timeout: 60_000 })
+  return folder
 }
 
 interface Worker extends Child {
   readonly url: string
 }
 
-const startWorker = async (session: Session, exactlyOnce: boolean, plugin?: Plugin): Promise<Worker> => {
+const startWorker = async (session: Session, exactlyOnce: boolean, plugin?: string): Promise<Worker> => {
   const name = session.uniqueName()
   const ports = await takePorts(1)
   const url = `http://127.0.0.1:${ports[0]}`
@@ -121,7 +127,7 @@ const startWorker = async (session: Session, exactlyOnce: boolean, plugin?: Plug
   const file = join(session.folder, `${name}.properties`)
   writeFileSync(file, Object.entries(config).map(([key, value]) => `${key}=${value}\n`).join(""))
   const main = `org.apache.kafka.connect.cli.${exactlyOnce ? "ConnectDistributed" : "ConnectStandalone"}`
-  const classes = plugin === undefined ? classPath() : `${classPath()}:${plugin.folder}`
+  const classes = plugin === undefined ? classPath() : `${classPath()}:${plugin}`
   const child = session.spawnJava(["-cp", classes, main, file])
   await until(async () => !child.running() || (await fetch(`${url}/health`)).ok, {
     what: () => `the Connect worker to start: ${child.output()}`,
@@ -142,7 +148,7 @@ export const callConnect = async (url: string, method: string, config?: Settings
   if (!response.ok) throw new Error(`Connect responded to ${method} with ${response.status}: ${await response.text()}`)
 }
 
-export const mirrorMaker = (session: Session, exactlyOnce: boolean, plugin?: Plugin): Program => {
+export const mirrorMaker = (session: Session, exactlyOnce: boolean, plugin?: string): Program => {
   let worker: Worker | undefined
   return {
     // A deleted connector may write for a moment longer, so no two runs share a topic. The prefix adds no work.
@@ -150,7 +156,7 @@ export const mirrorMaker = (session: Session, exactlyOnce: boolean, plugin?: Plu
     start: async (job) => {
       if (worker?.running() !== true) worker = await startWorker(session, exactlyOnce, plugin)
       const url = `${worker.url}/connectors/${job.name}`
-      await callConnect(`${url}/config`, "PUT", { ...connectorConfig(job, exactlyOnce), ...plugin?.settings })
+      await callConnect(`${url}/config`, "PUT", { ...connectorConfig(job, exactlyOnce), ...job.connector })
       return { ...worker, expected: {}, stop: () => callConnect(url, "DELETE") }
     },
     exit: async () => await worker?.stop("SIGKILL")

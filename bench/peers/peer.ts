@@ -8,6 +8,8 @@ export interface Job extends Route, Pick<Shape, "far" | "shareGroup" | "variant"
   readonly name: string
   /** The source topics are this prefix followed by a number. */
   readonly sourcePrefix: string
+  /** Further settings of MirrorMaker 2's connector. */
+  readonly connector?: Readonly<Record<string, string | number | boolean>>
 }
 
 export interface Mirror extends Pick<Child, "pid" | "running" | "output"> {

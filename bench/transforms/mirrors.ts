@@ -1,12 +1,10 @@
 /** Starts the processes of either mirror with the lookup. */
-import { execFileSync } from "node:child_process"
-import { mkdirSync, writeFileSync } from "node:fs"
+import { writeFileSync } from "node:fs"
 import { join } from "node:path"
-import { jdkCommand } from "../../test/kit/broker.ts"
 import { shareMembers } from "../../test/kit/mirrorRun.ts"
 import { projectRoot } from "../../test/kit/paths.ts"
 import { until } from "../../test/kit/until.ts"
-import { classPath, mirrorMaker } from "../peers/mirrorMaker.ts"
+import { compilePlugin, mirrorMaker } from "../peers/mirrorMaker.ts"
 import { runInit } from "../peers/onceover.ts"
 import type { Job } from "../peers/peer.ts"
 import type { Child, Session } from "../session.ts"
@@ -55,25 +53,15 @@ export const prepareOnceover = async (session: Session, job: Job, settings: obje
   }
 }
 
-const compileLookup = (session: Session): string => {
-  const folder = join(session.folder, "classes")
-  const services = join(folder, "META-INF/services")
-  mkdirSync(services, { recursive: true })
-  writeFileSync(join(services, "org.apache.kafka.connect.transforms.Transformation"), "Lookup\n")
-  const source = join(import.meta.dirname, "Lookup.java")
-  execFileSync(jdkCommand("javac"), ["-proc:none", "-cp", classPath(), "-d", folder, source], { timeout: 60_000 })
-  return folder
-}
-
 /** One worker suffices, because a partition has only one task. It runs at-least-once, which favors it. */
 export const prepareMirrorMaker = (session: Session, job: Job): LookupMirror => {
   const settings = { transforms: "lookup", "transforms.lookup.type": "Lookup" }
-  const program = mirrorMaker(session, false, { folder: compileLookup(session), settings })
+  const program = mirrorMaker(session, false, compilePlugin(session, "transforms/Lookup.java"))
   let connector: Awaited<ReturnType<typeof program.start>> | undefined
   return {
     targetPrefix: program.targetPrefix(job),
     start: async () => {
-      connector = await program.start(job)
+      connector = await program.start({ ...job, connector: settings })
     },
     stop: async () => {
       if (connector === undefined) return []

@@ -48,7 +48,10 @@ const skipEscape = (bytes: Buffer, at: number): number => {
 }
 
 /** By byte: 1 if it stands for itself in a string. One lookup is faster than three comparisons. */
-const IS_TEXT = Uint8Array.from({ length: 256 }, (_, byte) => Number(byte >= SPACE && byte !== QUOTE && byte !== BACKSLASH))
+const IS_TEXT = Uint8Array.from(
+  { length: 256 },
+  (_, byte) => Number(byte >= SPACE && byte !== QUOTE && byte !== BACKSLASH)
+)
 
 export const skipString = (bytes: Buffer, from: number): number => {
   if (byteAt(bytes, from) !== QUOTE) rejectJson()

@@ -66,4 +66,6 @@ export const mayDescend = (nodes: ReadonlyArray<PathNode>, initial: number): boo
 /** The node that a member leads to. The member's name may itself contain dots. */
 export const descend = (node: PathNode, name: string): PathNode | undefined =>
   node.children.get(name) ??
-    (name.includes(".") ? name.split(".").reduce<PathNode | undefined>((at, part) => at?.children.get(part), node) : undefined)
+    (name.includes(".")
+      ? name.split(".").reduce<PathNode | undefined>((at, part) => at?.children.get(part), node)
+      : undefined)
