@@ -1,6 +1,7 @@
 /** A flow whose target topic names changed since its last run, on in-memory clusters. */
 import { assert, describe } from "@effect/vitest"
 import { Effect, Logger } from "effect"
+import { heartbeatRecord } from "../../../src/mirrormaker/formats.ts"
 import { alterGroupOffsets } from "../../../src/kafka/admin/groups.ts"
 import { startService } from "../../../src/service/service.ts"
 import { listOffsets } from "../../../src/kafka/wire/messages/listOffsets.ts"
@@ -253,10 +254,12 @@ describe("no rename is reported", () => {
     () =>
       Effect.gen(function*() {
         const world = yield* makeFlowWorld()
-        for (const topic of ["orders", "gone", "heartbeats"]) {
+        for (const topic of ["orders", "gone"]) {
           world.east.createTopic(topic)
           world.append(topic, 0, "a")
         }
+        world.east.createTopic("heartbeats")
+        world.east.append("heartbeats", 0, [heartbeatRecord("north", "east", 1)])
         yield* silent(world, {})
         yield* removeTopic(world.west, "east.orders")
         world.west.createTopic("east.orders")
