@@ -86,7 +86,6 @@ it.live("the guide collects every sale once, while shops go offline, return, and
       yield* reader.shell.start(`bin/onceover run onceover.yaml --listen 127.0.0.1:${port}`)
     ]
 
-    /** A topic that does not exist yet has no values. */
     const waitForValues = (what: string, from: KafkaCluster, topic: string, wanted: ReadonlyArray<string>) =>
       reader.waitFor(
         what,
@@ -120,7 +119,7 @@ it.live("the guide collects every sale once, while shops go offline, return, and
     reinstalled.link.cut("silence")
     old.link.cut("refuse")
     yield* addPrice("bread")
-    yield* waitForFlow("shop2-sales", /offline/)
+    yield* reader.waitForStatus("shop2 to be offline", ({ name, offline }) => name === "shop2-sales" && !!offline)
     yield* waitForSales(closing)
     yield* waitForPrices(closing)
     yield* reader.run("status", { prints: "offline" })
