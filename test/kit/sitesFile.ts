@@ -45,6 +45,6 @@ export const listShopFlows = (shop: string): ReadonlyArray<string> => [`${shop}-
 
 /** The value of a sale, and that of its copy, which has no card number. */
 export const makeSale = (shop: string, id: number) => ({
-  original: JSON.stringify({ id, shop, card: "4111111111111111" }),
-  copy: JSON.stringify({ id, shop })
+  original: JSON.stringify({ id, shop, total: 5, card: "4111111111111111" }),
+  copy: JSON.stringify({ id, shop, total: 5 })
 })
