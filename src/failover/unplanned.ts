@@ -8,8 +8,8 @@ import { judgeForFlow } from "./readiness.ts"
 import type { FailoverSnapshot } from "./snapshot.ts"
 
 /**
- * Leaves those warnings out. While `promote` accepts the flow, one note replaces them, and a finding that would stop that command
- * stays, so readiness does not change.
+ * Leaves those warnings out. While `promote` accepts the flow, one note replaces them, and the problems among them stay. The risks
+ * stop that command too under `failover.strict`, but they would make every minimal file need attention.
  */
 export const summarizeUnplanned = (
   { file, flow }: FailoverSnapshot,
@@ -23,7 +23,7 @@ export const summarizeUnplanned = (
     command: makeCommand("plan", file, { flow: flow.name })
   }]
   return [
-    ...findings.filter(({ code, outcome }) => outcome === "stops" || !CATALOG[code].isForFailover),
+    ...findings.filter(({ code, severity }) => severity === "problem" || !CATALOG[code].isForFailover),
     ...judgeForFlow(flow, [makeFinding("failover-unplanned", aboutFlow(flow.name), message, { remedies })])
   ]
 }

@@ -16,6 +16,8 @@ const MAX_MESSAGE_LENGTH = 2_000
 
 /** A partition is blocked for a moment whenever it gets another leader. */
 const PASSING_MS = 2_000
+/** A broker's restart blocks for longer. A report of that would often arrive only after its end. */
+const PASSING_OUTAGE_MS = 10_000
 
 /** A running group is often a few records ahead of the mirror. Reporting those would write to the control topic all day. */
 export const NOTABLE_REREADS = 1_000
@@ -74,7 +76,9 @@ export const makeReport = (
 ): ProcessReport | null => {
   const isAside = state.reach.sidelined.some(({ isSelf }) => isSelf)
   const problems = isAside ? [] : [...state.blocks, ...state.problems.list("stall"), ...state.problems.list("task")]
-  const lasting = problems.filter((one) => needsAttention(one) && wallMs - one.sinceMs >= PASSING_MS)
+  const findPassingMs = (one: DatedProblem): number =>
+    one.cause?.cluster === undefined || state.isRejection(one) ? PASSING_MS : PASSING_OUTAGE_MS
+  const lasting = problems.filter((one) => needsAttention(one) && wallMs - one.sinceMs >= findPassingMs(one))
   const byCause = Map.groupBy(
     lasting,
     ({ cause, code, owner }) => [owner.shownAs, owner.name, code, cause?.cluster, cause?.errorCode].join()

@@ -78,8 +78,9 @@ const findCallForAttention = (status: StatusInput): string | undefined => {
   return tone === "warn" || tone === "bad" ? `the page says "${text}"` : undefined
 }
 
-/** A process can find its partitions blocked before it finds that the whole cluster is down. */
-const OUTAGE = /^the (source|target) "\w+" is unreachable$|^\d+ partitions? (is|are) blocked/
+/** A process can find its partitions blocked before it finds that the whole cluster is down, and learn of another's block only after it. */
+const OUTAGE =
+  /^the (source|target) "\w+" is unreachable$|^\d+ partitions? (is|are) blocked|^the flow is blocked in instance/
 const OTHER_SETTINGS = /^the task "processes" has a problem$/
 
 /** A cluster whose only broker is down does need attention, and so do processes whose transforms differ. Each excuses only its own headlines. */

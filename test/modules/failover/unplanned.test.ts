@@ -13,8 +13,13 @@ const listCodes = (changes) => {
   return summarizeUnplanned(snapshot, judgeForFlow(snapshot.flow, findings)).map(({ code }) => code)
 }
 
-it("a flow that only collects records keeps what stops promote, exposes or loses records, or is unknown", () => {
+it("a flow that only collects records keeps the problems, and what exposes or loses records, or is unknown", () => {
   assert.sameMembers(listCodes({ isFailoverEnabled: false }), [...KEPT, "failover-unplanned"])
+})
+
+it("failover.strict does not bring the risks of a failover back to a flow that plans none", () => {
+  const codes = listCodes({ isFailoverEnabled: false, control: { isFailoverStrict: true } })
+  assert.sameMembers(codes, [...KEPT, "failover-unplanned"])
 })
 
 it("a flow that rules a failover out also drops what would stop one, and has no note about it", () => {

@@ -95,7 +95,8 @@ for (
     assert.strictEqual(describeOverall(offline).text, `"north" is offline`)
     assert.match(renderStatus(offline, "brief"), /^sales-north +offline +\S.* [45] min ago +"north" is offline$/m)
     const contact = /^onceover_last_contact_timestamp_seconds\{(?=.*"sales-north")(?=.*"north").*\} (.+)$/m
-    assert.closeTo(Number(contact.exec(yield* metrics)?.[1]), failedAtMs / 1000 - 30, 31)
+    // A frozen embedded broker still ends the long polls that it has begun.
+    assert.closeTo(Number(contact.exec(yield* metrics)?.[1]), failedAtMs / 1000, 15)
 
     north[heal](1)
     assert.deepStrictEqual(listHeadlines(yield* watch(150, assertReady)), [])
