@@ -5,7 +5,7 @@
  * compared at the same time first share small fetches, which have at most one large batch among them. A partition that needs more
  * waits until it is one of the few that may send fetches of their own.
  */
-import { Effect, Result, type Scope, Semaphore } from "effect"
+import { Effect, type Scope, Semaphore } from "effect"
 import { fetchFromLeader } from "../../kafka/group/fetch/fetchFromLeader.ts"
 import {
   decodeFetched,
@@ -128,10 +128,12 @@ class Link {
 
   /** After a timeout, the retries have the link to themselves. Waiting for it does not count against their deadline. */
   fetchAlone(...[options, at, offset]: Parameters<FetchRetrying>) {
-    const send = (fetch: ReturnType<FetchRetrying>) => this.#send(options.maxBytes, fetch, ({ bytes }) => bytes)
-    return Effect.flatMap(Effect.result(send(fetchPartition(options, at, offset))), (first) => {
-      if (Result.isSuccess(first)) return Effect.succeed(first.success)
-      return isRetriable(first.failure) ? send(fetchRetrying(options, at, offset)) : Effect.fail(first.failure)
+    const send = (maxBytes: number, fetch: ReturnType<FetchRetrying>) =>
+      this.#send(maxBytes, fetch, ({ bytes }) => bytes)
+    return Effect.catchIf(send(options.maxBytes, fetchPartition(options, at, offset)), isRetriable, (error) => {
+      // Another fetch's timeout closes the connection, and this one may fail before that timeout is known.
+      const wasClosed = error._tag === "ConnectionError" && error.kind === "closed"
+      return send(wasClosed ? Infinity : options.maxBytes, fetchRetrying(options, at, offset))
     })
   }
 }

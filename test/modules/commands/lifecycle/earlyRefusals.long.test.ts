@@ -91,6 +91,8 @@ describe("promote --wait", () => {
   test("warns once of a cause that arises during the wait, and promotes if it ends in time", function*() {
     const { east, run, start, until, west } = yield* makeRecoveryWorld()
     yield* east.consumeThrough("slow", "orders", "a")
+    // Their members have left, so the wait begins at once.
+    for (const id of ["app", "slow"]) east.state.groups.get(id)!.protocolType = "consumer"
     yield* start
     yield* until(() => west.unread("slow", "orders") === "bc")
     yield* Effect.forkScoped(Effect.gen(function*() {
