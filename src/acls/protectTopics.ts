@@ -23,6 +23,7 @@ import type { Log } from "../util/log.ts"
 import { listTopics } from "../util/plural.ts"
 import { type Acl, ALLOW, ANY_PRINCIPAL, DESCRIBE, toLiteral, TOPIC_RESOURCE, WILDCARD } from "./acl.ts"
 import { AclError, awaitAcls, changeAcls, fetchAcls } from "./aclRequests.ts"
+import { missingOnCluster } from "./missingAcls.ts"
 import { makeMirrorAcls, makeOpenFilter } from "./openTarget.ts"
 import { listMirrorPrincipals } from "./principals.ts"
 import { mayBeOpenByDefault } from "./resources.ts"
@@ -83,12 +84,15 @@ const makeVisible = (topic: string): Acl => ({
   permissionType: ALLOW
 })
 
+const UNKNOWN_MIRROR = "only the brokers know the mirror's principal"
+const DRY_RUN = "sync.topic.acls.dry.run is set"
+
 /** Returns why the topics could not be protected, or null. */
 const protect = Effect.fnUntraced(
   function*({ clusters: { targetAdmin }, config, flow }: ProtectedFlow, topics: ReadonlyArray<string>) {
     const mirror = listMirrorPrincipals(config, flow, "target")
-    if (mirror === null) return yield* new AclError({ what: "only the brokers know the mirror's principal" })
-    if (flow.control.aclsDryRun) return yield* new AclError({ what: "sync.topic.acls.dry.run is set" })
+    if (mirror === null) return yield* new AclError({ what: UNKNOWN_MIRROR })
+    if (flow.control.aclsDryRun) return yield* new AclError({ what: DRY_RUN })
     const own = makeMirrorAcls(mirror, topics.map(toPattern))
     const visible = topics.filter((topic) => topic === controlTopicName(flow.name)).map(makeVisible)
     for (const acls of [own, visible]) {
@@ -117,6 +121,37 @@ export const protectNewTopics = Effect.fnUntraced(function*(
   const why = open.length === 0 ? null : yield* protect(connected, open)
   if (why === null) return new Map()
   return new Map(open.map((topic) => [topic, `its copy ${explain(connected, exposure, [topic], why)}`]))
+})
+
+/** Returns why `protect` would fail, or null. */
+const predictFailure = Effect.fnUntraced(function*({ clusters: { targetAdmin }, config, flow }: ProtectedFlow) {
+  if (listMirrorPrincipals(config, flow, "target") === null) return UNKNOWN_MIRROR
+  if (flow.control.aclsDryRun) return DRY_RUN
+  const { principal } = targetAdmin
+  const missing = yield* missingOnCluster({ cluster: targetAdmin, principal }, [{ operation: "ALTER", feature: "" }])
+  return missing.length === 0 ? null : `${principal} lacks ALTER on the cluster`
+})
+
+/** Describes the missing copies and the missing dead-letter topic that the flow would not create. Changes nothing. */
+export const previewProtection = Effect.fnUntraced(function*(
+  connected: ProtectedFlow,
+  routes: ReadonlyArray<AclRoute>
+): Effect.fn.Return<Record<"copies" | "deadLetters", ReadonlyArray<string>>, WireError> {
+  const { clusters, flow } = connected
+  const exposure = routes.length === 0 ? null : yield* readExposure(connected)
+  const secured = routes.filter(({ source }) => exposure?.isProtected(source) === true)
+  const why = secured.length === 0 ? null : yield* predictFailure(connected)
+  if (exposure === null || why === null) return { copies: [], deadLetters: [] }
+  const describeMissing = Effect.fnUntraced(function*(names: ReadonlyArray<string>) {
+    const open = [...new Set(names)].filter(exposure.isOpen)
+    const existing = yield* findTopics(clusters.target, open)
+    return open.filter((name) => !existing.has(name))
+      .map((name) => `topic ${name} would not be created: it ${explain(connected, exposure, [name], why)}`)
+  })
+  return {
+    copies: yield* describeMissing(secured.map(({ target }) => target)),
+    deadLetters: yield* describeMissing(flow.deadLetter === null ? [] : [flow.deadLetter.topic])
+  }
 })
 
 export interface ProtectionReport {

@@ -35,6 +35,7 @@ import { describeMissingAcl } from "../../../acls/missingAcls.ts"
 import { stopsFlow } from "./checkAcls.ts"
 import { checkControl } from "./checkControl.ts"
 import { checkOffsetMode } from "./checkOffsetMode.ts"
+import { checkProtection } from "./checkProtection.ts"
 import { checkShareReaders } from "./checkShareReaders.ts"
 import { checkTopics } from "./checkTopics.ts"
 import { makeGapPreview } from "../gaps.ts"
@@ -192,6 +193,7 @@ export const previewStart = Effect.fnUntraced(function*(
   const offsetMode = yield* checkOffsetMode(connected, topics, choice.effective)
   changes.push(...offsetMode.changes)
   add(offsetMode.findings)
+  add(yield* checkProtection(connected, topics))
   add(yield* checkShareReaders(connected, topics))
   add(yield* checkMasks({ ...connected, topics }, masks, sample))
   const samples = sample === undefined ? null : yield* sampleRecords({ ...connected, topics }, sample)
