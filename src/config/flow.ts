@@ -193,9 +193,10 @@ interface Parts {
 
 /** A failed record is the source's, so by default it stays there if a transform might have hidden a part of it. */
 const chooseFailedContent = (v: Values, transforms: Parts["transforms"]): FailedContent => {
-  // DropHeaders cannot fail, but the translation of a schema id before it can.
-  const hidesHeaders = v["schemas.mode"] === "translate-ids" && transforms.some(({ type }) => type === "DropHeaders")
-  return v["errors.deadletterqueue.content"] ?? (hidesHeaders || transforms.some(mayMask) ? "position" : "record")
+  // DropHeaders and Filter cannot fail, but the translation of a schema id before them can.
+  const drops = transforms.some(({ type }) => type === "DropHeaders" || type === "Filter")
+  const failsBeforeDrop = drops && v["schemas.mode"] === "translate-ids"
+  return v["errors.deadletterqueue.content"] ?? (failsBeforeDrop || transforms.some(mayMask) ? "position" : "record")
 }
 
 const deadLetter = (v: Values, transforms: Parts["transforms"]): ResolvedFlow["deadLetter"] => {

@@ -206,7 +206,7 @@ export const errorSettings = {
   "errors.deadletterqueue.content": oneOf("record", "position").optional(
     "position if a transform can mask a record, and otherwise record"
   ).about(
-    "What a [dead-letter record](transforms.md#dead-letter-records) holds, and whether the log may quote a record. The transforms that can mask a record are `MaskJson`, `module` and `provided`, and with `schemas.mode: translate-ids` also `DropHeaders`.\n\n- `record`: the record's key, value, headers and timestamp. If a transform failed, these are the source's, without any masking. The log has the messages of your code's errors, also in a flow without a dead-letter topic.\n- `position`: only the record's position on the source, the transform's name and the error's class."
+    "What a [dead-letter record](transforms.md#dead-letter-records) holds, and whether the log may quote a record. The transforms that can mask a record are `MaskJson`, `module` and `provided`, and with `schemas.mode: translate-ids` also `DropHeaders` and `Filter`.\n\n- `record`: the record's key, value, headers and timestamp. If a transform failed, these are the source's, without any masking. The log has the messages of your code's errors, also in a flow without a dead-letter topic.\n- `position`: only the record's position on the source, the transform's name and the error's class."
   ).composed({ processes: (flow) => flow.deadLetter?.content ?? "record", reverse: "same" }),
   "errors.deadletterqueue.context.headers.enable": flag.default(false).about(
     "Whether to add Kafka Connect's `__connect.errors.*` headers to each dead-letter record. The headers give the record's source topic, partition and offset, the transform that failed, and the exception."

@@ -3,7 +3,7 @@ import { Effect } from "effect"
 import { PREDICATE_TYPES, TRANSFORM_TYPES } from "../../../src/config/transforms.ts"
 import { builtinTypes } from "../../../src/mirror/transforms/builtin.ts"
 import { predicateTypes } from "../../../src/mirror/transforms/predicates.ts"
-import { flowOf, loadFlow, loadText, type Plain } from "../../kit/configFile.ts"
+import { flowOf, load, loadFlow, loadText, type Plain } from "../../kit/configFile.ts"
 
 const INSERT = { "transforms.a.type": "InsertHeader", "transforms.a.header": "h", "transforms.a.value.literal": "v" }
 
@@ -48,6 +48,29 @@ describe("transforms", () => {
     Effect.gen(function*() {
       const flow = flowOf(yield* loadFlow({ transforms: "a", "errors.deadletterqueue.topic.name": "d", ...settings }))
       assert.deepStrictEqual([flow.deadLetter?.content, flow.mayLogRecords], [content, content === "record"])
+    }))
+
+  it.effect.each<Plain>([
+    { "transforms.a.type": "DropHeaders", "transforms.a.headers": "h" },
+    { "transforms.a.type": "Filter" }
+  ])("keep what they drop out of the dead letters of a failed id translation (%#)", (settings) =>
+    Effect.gen(function*() {
+      const cluster = (name: string) => ({
+        "bootstrap.servers": `${name}:9092`,
+        "schema.registry.url": `http://${name}:8081`
+      })
+      const loaded = yield* load({
+        clusters: { east: cluster("east"), west: cluster("west") },
+        flows: [{
+          source: "east",
+          target: "west",
+          "schemas.mode": "translate-ids",
+          "errors.deadletterqueue.topic.name": "d",
+          transforms: "a",
+          ...settings
+        }]
+      })
+      assert.strictEqual(flowOf(loaded).deadLetter?.content, "position")
     }))
 
   it.effect("of a module get an absolute path", () =>
