@@ -102,7 +102,9 @@ export const refuseWithoutBinding = (flow: ResolvedFlow, clusters: FlowClusters,
     ...choice.denied.includes("kip-1289") ? allowTransactions(flow, clusters.source) : []
   ]
   // Without the ACLs, share mode would be refused under at-least-once too.
-  const mode = flow.groupProtocol.value === "share" ? " and group.protocol: consumer" : ""
+  const mode = flow.groupProtocol.value === "share"
+    ? " and group.protocol: consumer, and a new group.id if the flow has run in share mode"
+    : ""
   const fallBack = {
     text: `To mirror without them, which can duplicate records, set exactly.once.fallback: at-least-once${mode}`
   }

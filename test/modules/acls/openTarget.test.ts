@@ -175,22 +175,25 @@ describe("with default settings, on a target that is open by default", () => {
       assert.match(clusters.lines.join("\n"), /dead-letter topic dead may be open.*Allow the mirror's principal ALL on/)
     }))
 
-  itVirtual("check names the topics that the flow would not create, until they have an ACL", () =>
-    Effect.gen(function*() {
-      const { clusters, west } = yield* makeWorld(DEAD_LETTERS, PREFIX)
-      const listRefused = (settings: Plain) =>
-        Effect.map(clusters.check(settings), ({ flows }) =>
-          flows.flatMap(({ runFindings }) => runFindings)
-            .flatMap(({ code, message }) => {
-              const topic = /^topic (\S+) would not be created: it may be open/.exec(message)?.[1]
-              return topic === undefined ? [] : [`${code} ${topic}`]
-            }).toSorted())
-      const dryRun = { "sync.topic.acls.dry.run": true }
-      assert.isEmpty(yield* listRefused({}))
-      assert.deepStrictEqual(yield* listRefused(dryRun), ["topic-not-creatable dead", "topic-unavailable orders"])
-      west.add("ALLOW ANONYMOUS ALL topic orders", "ALLOW ANONYMOUS ALL topic dead")
-      assert.isEmpty(yield* listRefused(dryRun))
-    }))
+  itVirtual(
+    "check names the topics that the flow would not create, until they have an ACL",
+    () =>
+      Effect.gen(function*() {
+        const { clusters, west } = yield* makeWorld(DEAD_LETTERS, PREFIX)
+        const listRefused = (settings: Plain) =>
+          Effect.map(clusters.check(settings), ({ flows }) =>
+            flows.flatMap(({ runFindings }) => runFindings)
+              .flatMap(({ code, message }) => {
+                const topic = /^topic (\S+) would not be created: it may be open/.exec(message)?.[1]
+                return topic === undefined ? [] : [`${code} ${topic}`]
+              }).toSorted())
+        const dryRun = { "sync.topic.acls.dry.run": true }
+        assert.isEmpty(yield* listRefused({}))
+        assert.deepStrictEqual(yield* listRefused(dryRun), ["topic-not-creatable dead", "topic-unavailable orders"])
+        west.add("ALLOW ANONYMOUS ALL topic orders", "ALLOW ANONYMOUS ALL topic dead")
+        assert.isEmpty(yield* listRefused(dryRun))
+      })
+  )
 
   itVirtual("a dead-letter topic that existed keeps its readers, and is reported", () =>
     Effect.gen(function*() {

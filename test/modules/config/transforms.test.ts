@@ -53,25 +53,28 @@ describe("transforms", () => {
   it.effect.each<Plain>([
     { "transforms.a.type": "DropHeaders", "transforms.a.headers": "h" },
     { "transforms.a.type": "Filter" }
-  ])("keep what they drop out of the dead letters of a failed id translation (%#)", (settings) =>
-    Effect.gen(function*() {
-      const cluster = (name: string) => ({
-        "bootstrap.servers": `${name}:9092`,
-        "schema.registry.url": `http://${name}:8081`
+  ])(
+    "keep what they drop out of the dead letters of a failed id translation (%#)",
+    (settings) =>
+      Effect.gen(function*() {
+        const cluster = (name: string) => ({
+          "bootstrap.servers": `${name}:9092`,
+          "schema.registry.url": `http://${name}:8081`
+        })
+        const loaded = yield* load({
+          clusters: { east: cluster("east"), west: cluster("west") },
+          flows: [{
+            source: "east",
+            target: "west",
+            "schemas.mode": "translate-ids",
+            "errors.deadletterqueue.topic.name": "d",
+            transforms: "a",
+            ...settings
+          }]
+        })
+        assert.strictEqual(flowOf(loaded).deadLetter?.content, "position")
       })
-      const loaded = yield* load({
-        clusters: { east: cluster("east"), west: cluster("west") },
-        flows: [{
-          source: "east",
-          target: "west",
-          "schemas.mode": "translate-ids",
-          "errors.deadletterqueue.topic.name": "d",
-          transforms: "a",
-          ...settings
-        }]
-      })
-      assert.strictEqual(flowOf(loaded).deadLetter?.content, "position")
-    }))
+  )
 
   it.effect("of a module get an absolute path", () =>
     Effect.gen(function*() {

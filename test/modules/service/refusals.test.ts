@@ -81,6 +81,7 @@ itVirtual("a denied ledger refuses the flow, unless the file allows the fallback
     const world = yield* makeWorld
     denyTopics(world.west).add(ledgerTopicName("flow"))
     yield* assertRefused(world, {}, /the mirror lacks ACLs.*kafka-acls.sh.*--transactional-id onceover.flow/)
+    assert.match(world.lines.at(-1) ?? "", /at-least-once and group.protocol: consumer, and a new group.id/)
     yield* assertMirrored(world, { "exactly.once.fallback": "at-least-once" })
   }))
 

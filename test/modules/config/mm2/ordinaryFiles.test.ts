@@ -72,6 +72,12 @@ describe("a properties file", () => {
       ) assert.deepStrictEqual((yield* loadProperties(`${BASE}${line}\n`)).lines, [], line)
     }))
 
+  it.effect("without a replication factor gets the default that replicates every topic", () =>
+    Effect.gen(function*() {
+      const flow = flowOf(yield* loadProperties(BASE))
+      assert.deepStrictEqual([flow.replicationFactor, flow.offsets.checkpointsReplicas], [-1, 3])
+    }))
+
   it.effect("may name the clusters' schema registries", () =>
     Effect.gen(function*() {
       const urls = "east.schema.registry.url = http://127.0.0.1:1\nwest.schema.registry.url = http://127.0.0.1:2\n"
