@@ -67,7 +67,7 @@ export const listOppositeFlows = (config: ResolvedConfig, flow: ResolvedFlow): R
   )
 
 /** Whether the flow's target has this topic of its own, and the file mirrors it to the flow's source. */
-export const isOriginalOnTarget = (config: ResolvedConfig, flow: ResolvedFlow, topic: string): boolean =>
+const isOriginalOnTarget = (config: ResolvedConfig, flow: ResolvedFlow, topic: string): boolean =>
   listOppositeFlows(config, flow).some((other) => mayMirrorTopic(config, other, topic)) &&
   !mayWriteTo(config, flow, topic)
 
