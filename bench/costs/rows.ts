@@ -147,7 +147,11 @@ const MEMORY: Readonly<Record<string, Row>> = {
   "partitions-waiting": { source: COMPRESSIBLE, settings: module("waiting", { concurrency: 64 }) },
   flows: { source: BACKLOG, flows: 50 },
   "flows-mask": { source: BACKLOG, flows: 50, settings: MASK, isMasked: true },
-  "promote-huge": { source: HUGE_RECORDS, command: { args: ["promote", "--dry-run"] } }
+  "promote-huge": {
+    source: HUGE_RECORDS,
+    settings: { "sync.group.offsets.enabled": true, "sync.topic.acls.enabled": true },
+    command: { args: ["promote", "--dry-run"] }
+  }
 }
 
 const BY_KIND: Readonly<Record<string, Readonly<Record<string, Row>>>> = {
