@@ -14,7 +14,6 @@ import { partitionNameOf, type SourcePartition } from "../kafka/wire/partitionNa
 import { isTopicId } from "../kafka/wire/topicId.ts"
 import { CheckingRecord } from "../repair/controlRecords.ts"
 import { readStoredAsDone } from "../repair/storedAsDone.ts"
-import { ACCEPT_DUPLICATES } from "../topics/foreignTopics.ts"
 import { isHeartbeatTopic } from "../topics/naming.ts"
 import { listWriters, readOtherFlows } from "../topics/otherFlows.ts"
 import { listSourcePartitions, type MirroredTopic } from "../topics/selectTopics.ts"
@@ -67,7 +66,8 @@ const describeReturned = ({ flow }: Facts, other: string, topics: Topics): Findi
     return makeFinding("duplicates-possible", aboutFlow(flow.name), message)
   }
   const text = `Leave ${names} with flow ${other}, or give its group's offsets to a flow with a new name`
-  return makeFinding("already-mirrored", aboutFlow(flow.name), message, { remedies: [{ text }, ACCEPT_DUPLICATES] })
+  const remedies = [{ text }, { text: "Set on.already.mirrored: continue to accept the duplicates" }]
+  return makeFinding("already-mirrored", aboutFlow(flow.name), message, { remedies })
 }
 
 export const returnedTopics: Guard = {

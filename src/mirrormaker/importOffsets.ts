@@ -37,7 +37,7 @@ import { recordInLedger, recordInMap, type ResumedPartition } from "./recordCopi
 import { findFirstOriginal, findResumption, hasRecords } from "./resumption.ts"
 import { makeControlLog } from "../flow/control/controlLog.ts"
 import { OwnershipRecord } from "../topics/controlRecords.ts"
-import { OWNED, type TargetRef } from "../topics/ownership.ts"
+import { describeConsent, OWNED, type TargetRef } from "../topics/ownership.ts"
 
 export interface ImportedFlow {
   readonly flow: string
@@ -249,7 +249,7 @@ const listGroupOffsets = (plan: ReadonlyArray<PlannedPartition>): ReadonlyArray<
 
 const COMPARISON_NEEDS = "The comparison needs READ on the target topics, and a flow without transforms"
 const START_ANYWAY =
-  "As a last resort, to mirror those records from the beginning, which duplicates every one that the target already has, set on.already.mirrored: continue"
+  "As a last resort, to mirror those records from the beginning, which duplicates every one that the target already has"
 
 /** Null if it is known for every new topic where MirrorMaker stopped. */
 const describeUnclear = ({ target }: ResolvedFlow, plan: ReadonlyArray<PlannedPartition>): string | null => {
@@ -263,13 +263,13 @@ const describeUnclear = ({ target }: ResolvedFlow, plan: ReadonlyArray<PlannedPa
     : `MirrorMaker 2 has no usable offsets for ${names}, but "${target}" may have copies of their records. To let the flow find where it stopped, grant READ on ${topics} on "${target}"`
 }
 
-const describeUnknownStart = ({ target }: ResolvedFlow, topics: ReadonlyArray<MirroredTopic>): string =>
+const describeUnknownStart = ({ target }: ResolvedFlow, topics: ReadonlyArray<MirroredTopic>, consent: string): string =>
   `it is unknown where MirrorMaker 2 started and stopped in ${listTopics(topics.map(({ source }) => source))}, ` +
   `because it has stored no offsets, and the flow has recognized no copy among the records on "${target}". ` +
   "With auto.offset.reset=latest, the flow would skip the records that have arrived since MirrorMaker stopped. " +
   `If the flow lacks READ on the target topics, grant it. If the records on "${target}" are not MirrorMaker's, ` +
   "set topic.start to latest for those topics. Otherwise, set topic.start to the time at which MirrorMaker started, " +
-  "which duplicates its copies, and set on.already.mirrored: continue"
+  `which duplicates its copies, and set ${consent}`
 
 /** Null unless the flow's first start finds records on the target for a source topic that is not `positioned`. */
 const describeUnexplained = (
@@ -392,13 +392,15 @@ export const planImport = Effect.fnUntraced(function*(config: ResolvedConfig, fl
   const heartbeats = yield* findHeartbeatTopics(flow, clusters, [...doubtful])
   const isNeeded = ({ source }: MirroredTopic): boolean => !heartbeats.has(source)
   const unstarted = withoutStart.filter(isNeeded)
-  if (takesOver && unstarted.length > 0) return yield* refuse(flow, describeUnknownStart(flow, unstarted))
   const takenOver = listTakenOver(own, resumed)
+  const foreign = own.unexplained.filter((one) => !takenOver.includes(one))
+  const consent = describeConsent(flow, foreign.map(({ ownership }) => ownership))
+  if (takesOver && unstarted.length > 0) return yield* refuse(flow, describeUnknownStart(flow, unstarted, consent))
   const topics = new Set([...offsets.map(({ topic }) => topic), ...takenOver.map(({ topic }) => topic.source)])
   if (flow.onAlreadyMirrored === "fail" && flow.transforms.length === 0) {
     const doubt = describeUnclear(flow, plan.filter(({ topic }) => isNeeded(topic))) ??
       describeUnexplained(flow, own, topics, { offsetsTopic, state })
-    if (doubt !== null) return yield* refuse(flow, `${doubt}. ${START_ANYWAY}`)
+    if (doubt !== null) return yield* refuse(flow, `${doubt}. ${START_ANYWAY}, set ${consent}`)
   }
   const doubtOfStop = takesOver && state.kind === "not-found" ? state.warning : null
   const warnings = [...doubtOfStop === null ? [] : [doubtOfStop], ...listWarnings(flow, plan)]

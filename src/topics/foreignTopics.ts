@@ -6,7 +6,7 @@ import { aboutFlow, aboutTopic, type Finding, makeFinding, NEXT_STEP, type Remed
 import { inOrder } from "../flow/findings/remedy.ts"
 import { listTopics } from "../util/plural.ts"
 import type { ForeignTopic, TargetClaims } from "./claimTargets.ts"
-import { holdsCopies } from "./ownership.ts"
+import { describeConsent, holdsCopies } from "./ownership.ts"
 import { PROVENANCE_HEADER } from "./provenanceHeader.ts"
 import type { TopicProblem } from "./selectTopics.ts"
 
@@ -70,8 +70,6 @@ const mayBeSwapped = ({ ownership, seemsSwapped }: ForeignTopic): boolean =>
 const EARLIER_MIRROR =
   "To continue after MirrorMaker 2, run its own file, or first run import-mm2 --take-over. After MirrorMaker 1, stop it, and use a new flow with its group.id and group.protocol: consumer. After an earlier flow, restore its name and group.id"
 
-export const ACCEPT_DUPLICATES: Remedy = { text: "Set on.already.mirrored: continue to accept the duplicates" }
-
 /** The flow would otherwise fill the new copy from the earlier mirror's offsets on. */
 const adviseNewCopy = (config: ResolvedConfig, flow: ResolvedFlow, same: SameUse): ReadonlyArray<Remedy> => {
   const { groupId, groupProtocol, source, target } = flow
@@ -101,6 +99,8 @@ const adviseOnUse = (config: ResolvedConfig, flow: ResolvedFlow, same: SameUse):
     text: `If no application uses it there, and the flow may change its configs, ACLs and group offsets${creation}`,
     command
   }
+  const consent = describeConsent(flow, same.map(({ ownership }) => ownership))
+  const acceptDuplicates = { text: `Set ${consent} to accept the duplicates` }
   const restore = `set name: ${by} and ${groupId === undefined ? "its former group.id" : `group.id: ${groupId}`}`
   switch (use) {
     case "copies":
@@ -111,16 +111,16 @@ const adviseOnUse = (config: ResolvedConfig, flow: ResolvedFlow, same: SameUse):
       return by === undefined
         ? [{ text: `If applications have moved to ${target}, do not run this flow again` }, {
           text: EARLIER_MIRROR
-        }, ACCEPT_DUPLICATES]
+        }, acceptDuplicates]
         : [
           { text: `To continue where that flow stopped, ${restore}` },
           { text: "To run both flows, give each topic to only one of them" },
-          ACCEPT_DUPLICATES
+          acceptDuplicates
         ]
     case "originals":
       return [
         { text: "If the flow has never run, set auto.offset.reset: latest to mirror only new records" },
-        ACCEPT_DUPLICATES
+        acceptDuplicates
       ]
     case "promoted":
       if (by === flow.name) return [exclude]

@@ -140,6 +140,15 @@ export const applyConsent = (flow: ResolvedFlow, ownership: Ownership): Ownershi
   return ownership.hasLaterRecords === true ? { use: "records" } : OWNED
 }
 
+/** The settings with which the flow mirrors to these topics, although that duplicates records. */
+export const describeConsent = (flow: ResolvedFlow, ownerships: ReadonlyArray<Ownership>): string => {
+  const consenting = { ...flow, onAlreadyMirrored: "continue" } as const
+  const staysForeign = ownerships.some((ownership) => applyConsent(consenting, ownership).use !== OWNED.use)
+  return staysForeign && flow.onTargetInUse === "fail"
+    ? "on.already.mirrored: continue and on.target.in.use: continue"
+    : "on.already.mirrored: continue"
+}
+
 /** Whether the flow writes records to the topic. If not, it leaves the topic out. */
 export const isWritable = (config: ResolvedConfig, flow: ResolvedFlow, ownership: Ownership): boolean => {
   const { by, hasJoined = false, use } = ownership

@@ -12,6 +12,9 @@ import { type FlowWorld, makeFlowWorld } from "../service/flowWorld.ts"
 import { removeTopic } from "../service/removeTopic.ts"
 import { itVirtual } from "../../kit/virtualTime.ts"
 
+/** A refill would leave nothing missing. */
+const NO_REFILL = { "on.target.recreated": "fail" }
+
 /** INVALID_REQUEST: will not pass by itself. */
 const REFUSED = { errorCode: 42, errorMessage: "for a test", memberEpoch: 0, heartbeatIntervalMs: 0 }
 
@@ -28,7 +31,7 @@ describe("a run until caught up after a topic of the target was deleted", () => 
     "fails, also when it is repeated, until the source has dropped what is missing or it is accepted",
     () =>
       Effect.gen(function*() {
-        const world = yield* makeFlowWorld()
+        const world = yield* makeFlowWorld(NO_REFILL)
         for (const topic of ["orders", "empty", "whole"]) world.east.createTopic(topic)
         world.append("orders", 0, "a", "b")
         world.append("whole", 0, "w")
@@ -59,7 +62,7 @@ describe("a run until caught up after a topic of the target was deleted", () => 
     "fails also when the source's topics have got ids since, as brokers that had none were upgraded",
     () =>
       Effect.gen(function*() {
-        const world = yield* makeFlowWorld({ "group.protocol": "consumer" })
+        const world = yield* makeFlowWorld({ ...NO_REFILL, "group.protocol": "consumer" })
         const orders = world.east.createTopic("orders")
         world.east.state.topics.set("orders", { ...orders, id: ZERO_UUID })
         world.append("orders", 0, "a")
@@ -78,6 +81,7 @@ describe("a run until caught up after a topic of the target was deleted", () => 
     () =>
       Effect.gen(function*() {
         const world = yield* makeFlowWorld({
+...NO_REFILL,
           transforms: "route",
           "transforms.route.type": "RegexRouter",
           "transforms.route.regex": "east\\.orders",
@@ -112,7 +116,7 @@ describe("a run until caught up after an empty topic of the target was deleted",
         const byHeader = { "predicates.junk.type": "HasHeaderKey", "predicates.junk.name": "mark" }
         const cases = [[only(false, byName), 0], [only(true, byHeader), 0], [only(false, byHeader), 1]] as const
         for (const [settings, expected] of cases) {
-          const world = yield* makeFlowWorld(settings)
+          const world = yield* makeFlowWorld({ ...NO_REFILL, ...settings })
           world.east.createTopic("junk")
           world.append("junk", 0, "a", "b")
           assert.deepStrictEqual(yield* failures(world), [])
@@ -130,6 +134,7 @@ describe("a run until caught up after a topic of the target was deleted to which
       Effect.gen(function*() {
         const path = fileURLToPath(new URL("../../fixtures/sendsAway.ts", import.meta.url))
         const world = yield* makeFlowWorld({
+...NO_REFILL,
           transforms: "away",
           "transforms.away.type": "module",
           "transforms.away.path": path
@@ -151,7 +156,7 @@ describe("a run until caught up after a topic of the target was deleted to which
 describe("a run until caught up while an operator deletes a topic of the source", () => {
   itVirtual("ends, and says what was not mirrored", () =>
     Effect.gen(function*() {
-      const world = yield* makeFlowWorld()
+      const world = yield* makeFlowWorld(NO_REFILL)
       for (const topic of ["orders", "gone"]) {
         world.east.createTopic(topic)
         world.append(topic, 0, "a", "b")
@@ -174,7 +179,7 @@ describe("a run until caught up while an operator deletes a topic of the source"
 describe("a run until caught up that is begun again after a failure, when an operator has deleted all its topics", () => {
   itVirtual("ends, and says what was not mirrored", () =>
     Effect.gen(function*() {
-      const world = yield* makeFlowWorld()
+      const world = yield* makeFlowWorld(NO_REFILL)
       world.east.createTopic("orders")
       world.append("orders", 0, "a")
       world.east.faults(({ apiKey }) => {

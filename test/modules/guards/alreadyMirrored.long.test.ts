@@ -14,6 +14,7 @@ import { itVirtual } from "../../kit/virtualTime.ts"
 
 const RENAMED = { name: "renamed", "group.id": "renamed" }
 const AGAIN = { "on.already.mirrored": "continue" }
+const APPEND = { "on.target.in.use": "continue" }
 const ONCE = { untilCaughtUp: true }
 const BACK = { name: "back", "group.id": "back", source: "west", target: "east" }
 
@@ -149,8 +150,8 @@ describe("records that another flow has mirrored to the same target topics", () 
       })
       world.west.createTopic("east.orders")
       world.west.append("east.orders", 0, [{ value: "somebody's" }])
-      assert.deepStrictEqual((yield* checked(world, RENAMED)).problems, [])
-      yield* world.runAs(RENAMED, ONCE)
+      assert.deepStrictEqual((yield* checked(world, { ...RENAMED, ...APPEND })).problems, [])
+      yield* world.runAs({ ...RENAMED, ...APPEND }, ONCE)
       assert.deepStrictEqual(world.values("east.orders"), ["a", "somebody's"])
     }))
 
@@ -179,7 +180,7 @@ describe("target records of unknown origin", () => {
     "are reported by check and in the status",
     () =>
       Effect.gen(function*() {
-        const world = yield* makeFlowWorld({ "delivery.guarantee": "at-least-once", "group.protocol": "consumer" })
+        const world = yield* makeFlowWorld({ ...APPEND, "delivery.guarantee": "at-least-once", "group.protocol": "consumer" })
         world.east.createTopic("orders")
         world.east.createTopic("payments")
         world.append("orders", 0, "a")
@@ -219,7 +220,7 @@ describe("target records of unknown origin", () => {
         yield* world.runAs({ topics: ["orders"] }, ONCE)
         world.east.createTopic("more")
         world.append("more", 0, "b")
-        const second = { ...RENAMED, topics: ["more"], "topic.mapping": { more: "all" } }
+        const second = { ...RENAMED, ...APPEND, topics: ["more"], "topic.mapping": { more: "all" } }
         assert.deepStrictEqual(yield* checked(world, second), SILENT)
         assert.deepStrictEqual(yield* ran(world, second), [])
         assert.deepStrictEqual(world.values("all"), ["a", "b"])
@@ -256,7 +257,7 @@ describe("target records of unknown origin", () => {
 
   itVirtual("are not reported for a reverse flow, which duplicates nothing", () =>
     Effect.gen(function*() {
-      const world = yield* makeFlowWorld({ "replication.policy": "identity", topics: ["orders"] })
+      const world = yield* makeFlowWorld({ ...APPEND, "replication.policy": "identity", topics: ["orders"] })
       world.east.createTopic("orders")
       world.append("orders", 0, "a")
       // The target's own record is not a copy, although it has no provenance header.
@@ -292,11 +293,11 @@ describe("target records of unknown origin", () => {
           const later = { ...BACK, ...back }
           assert.match(
             (yield* checked(world, later)).problems.join("\n"),
-            /^"west" holds records that came from "east"/
+            /^"west" holds records that came from "east".*Set on.already.mirrored: continue and on.target.in.use: continue/
           )
           assert.match((yield* ran(world, later)).join("\n"), /^failed: flow back: "west" holds records/)
           assert.deepStrictEqual(valuesOf(world.east, "orders"), ["a", "b"])
-          assert.match((yield* ran(world, { ...later, ...AGAIN })).join("\n"), /^Warn "west" holds records/)
+          assert.match((yield* ran(world, { ...later, ...AGAIN, ...APPEND })).join("\n"), /^Warn "west" holds records/)
           assert.deepStrictEqual(valuesOf(world.east, "orders"), ["a", "a", "b", "b"])
         })
     )
@@ -394,8 +395,9 @@ describe("keys that MirrorMaker 1 has copied", () => {
     Effect.gen(function*() {
       const world = yield* afterMirrorMaker(partitionOf)
       for (let starts = 0; starts < 2; starts++) {
+        const before = world.lines.length
         yield* world.runAs(settings, ONCE)
-        assert.match(world.lines.at(-1)!, /^failed: .*has put keys into other partitions/s)
+        assert.match(world.lines.slice(before).join("\n"), /^failed: .*has put keys into other partitions/m)
       }
       assert.deepStrictEqual(world.listContinued(), ["fares"])
     }))

@@ -10,7 +10,13 @@ import { itVirtual } from "../../kit/virtualTime.ts"
 
 const LEFT_OUT = /^Warn .*leaves out records of orders.*probably recreated/s
 const ONCE = { untilCaughtUp: true }
-const IDENTITY = { "replication.policy": "identity", "group.protocol": "consumer", topics: ["orders"] }
+/** The flows run from separate files, so each appends to a topic that others use. */
+const IDENTITY = {
+  "replication.policy": "identity",
+  "group.protocol": "consumer",
+  "on.target.in.use": "continue",
+  topics: ["orders"]
+}
 
 const route = (name: string, source: string, target: string) => ({ name, "group.id": name, source, target })
 

@@ -13,6 +13,8 @@ import { itVirtual } from "../../kit/virtualTime.ts"
 const ONCE = { untilCaughtUp: true }
 const STORE = { source: "east", target: "west", offsetsTopic: "workers", workerGroup: "mm2", mayBeOnSource: true }
 const IDENTITY = { "replication.policy": "identity", "group.protocol": "consumer" }
+/** For a target topic whose records the flow cannot recognize as copies. */
+const APPEND = { "on.target.in.use": "continue" }
 const LATEST = { "consumer.override.auto.offset.reset": "latest" }
 const TRANSFORMS = { transforms: "bare", "transforms.bare.type": "DropHeaders", "transforms.bare.headers": "trace" }
 const TOPIC_AUTHORIZATION_FAILED = 29
@@ -153,7 +155,7 @@ describe("a take-over from MirrorMaker 2", () => {
       `starts at the first record of a recreated topic that is ${size} than the stored offset`,
       () =>
         Effect.gen(function*() {
-          const world = yield* makeWorld()
+          const world = yield* makeWorld(APPEND)
           world.mirrored("trips", letters, "abcd", 3)
           const checked = yield* world.check()
           assert.match(checked?.warnings.join() ?? "", /offsets for trips-0, .* starts at the first record/)
@@ -168,7 +170,7 @@ describe("a take-over from MirrorMaker 2", () => {
     "starts at the first record of a recreated topic whose target retention has emptied",
     () =>
       Effect.gen(function*() {
-        const world = yield* makeWorld()
+        const world = yield* makeWorld(APPEND)
         world.mirrored("trips", "", "ab", 1)
         world.west.deleteRecords("trips", 0, 2)
         world.east.append("trips", 0, [{ value: "x" }, { value: "y" }, { value: "z" }])
@@ -318,7 +320,7 @@ describe("a take-over of copies that no stored offset covers", () => {
         const world = yield* makeKilledWorld
         const grantRead = world.denyRead("trips")
         const { message } = yield* Effect.flip(world.takeOver())
-        assert.match(message, /for trips-\d, .* grant READ on trips on "west".* set on.already.mirrored: continue$/)
+        assert.match(message, /for trips-\d, .* grant READ on trips on "west".* set on.already.mirrored: continue and on.target.in.use: continue$/)
         assert.include((yield* world.check())!.problems, message)
         grantRead()
         yield* world.run()
@@ -326,7 +328,7 @@ describe("a take-over of copies that no stored offset covers", () => {
       }))
 
     itVirtual.each(
-      [["on.already.mirrored", { "on.already.mirrored": "continue" }], ["transforms", TRANSFORMS]] as const
+      [["on.already.mirrored", { "on.already.mirrored": "continue", ...APPEND }], ["transforms", TRANSFORMS]] as const
     )(
       "warns of duplicates, and loses nothing, with %s",
       ([, settings]) =>

@@ -7,6 +7,8 @@ import { itVirtual } from "../../kit/virtualTime.ts"
 import { makeFlowWorld } from "../service/flowWorld.ts"
 
 const STORE = { source: "east", target: "west", offsetsTopic: "mm2-offsets.east.internal", workerGroup: "east-mm2" }
+/** For a target topic whose records the flow cannot recognize as copies. */
+const APPEND = { "on.target.in.use": "continue" }
 
 const makeWorld = Effect.fnUntraced(function*(flow: Plain = {}) {
   const world = yield* makeFlowWorld({ "replication.policy": "identity", "group.protocol": "consumer", ...flow })
@@ -105,7 +107,7 @@ describe("under latest, without any stored offset", () => {
       const { message } = yield* Effect.flip(world.takeOver())
       assert.match(message, /unknown where MirrorMaker 2 started .* trips.* topic\.start .* duplicates/)
       const start = new Date("m".charCodeAt(0)).toISOString()
-      yield* world.run({ "topic.start": { trips: start }, "on.already.mirrored": "continue" })
+      yield* world.run({ "topic.start": { trips: start }, "on.already.mirrored": "continue", ...APPEND })
       assert.strictEqual(world.letters("trips"), "nnop")
     }))
 
@@ -119,7 +121,7 @@ describe("under latest, without any stored offset", () => {
   itVirtual("a flow with a transform loses nothing", () =>
     Effect.gen(function*() {
       const transform = { transforms: "bare", "transforms.bare.type": "DropHeaders", "transforms.bare.headers": "a" }
-      const world = yield* makeWorld({ ...LATEST, ...transform })
+      const world = yield* makeWorld({ ...LATEST, ...transform, ...APPEND })
       world.write("east", "trips", ["amno"])
       world.write("west", "trips", ["m"])
       yield* world.run()

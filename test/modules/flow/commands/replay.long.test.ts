@@ -65,7 +65,8 @@ const deleteCopy = Effect.fnUntraced(function*(world: FlowWorld) {
 const emptyCopy = ({ west }: FlowWorld): void => west.deleteRecords("east.a", 0, west.log("east.a", 0).endOffset)
 
 const makeMirrored = Effect.fnUntraced(function*(flow: Parameters<typeof makeFlowWorld>[0]) {
-  const world = yield* makeFlowWorld(flow)
+  // Otherwise the flow would replay a deleted copy by itself.
+  const world = yield* makeFlowWorld({ "on.target.recreated": "fail", ...flow })
   world.east.createTopic("a", { partitions: 2 })
   world.append("a", 0, "0", "1", "2", "3")
   world.append("a", 1, "x", "y")
@@ -113,7 +114,8 @@ describe("replay", () => {
             for (const value of "45") world.append("a", 0, value)
             world.east.deleteRecords("a", 0, before)
             yield* command(world, "resume", [])
-            assert.strictEqual(JSON.stringify(yield* world.check({})).includes("on.source.gap is fail"), isLost)
+            const { runFindings } = (yield* world.check({})).flows[0]!
+            assert.strictEqual(runFindings.some(({ code }) => code === "source-gap"), isLost)
             yield* world.runAs({}, { untilCaughtUp: true })
             const log = world.lines.join("\n")
             assert.strictEqual(/^failed.*on.source.gap/ms.test(log), isLost, log)
