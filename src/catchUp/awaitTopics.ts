@@ -5,9 +5,8 @@
 import { Effect, Schedule } from "effect"
 import type { WireError } from "../kafka/wire/errors.ts"
 import type { TopicProblem } from "../topics/selectTopics.ts"
+import { ABANDON_AFTER_MS } from "../flow/patience.ts"
 
-/** Brokers that have just started, or have lost their controller, may reject CreateTopics for some seconds. */
-export const ABANDON_AFTER_MS = 30_000
 /** A new topic takes a moment to reach every broker's metadata. */
 const NEW_TOPIC_WAIT_MS = 5_000
 const POLL_MS = 1_000

@@ -7,9 +7,9 @@ import type { WireError } from "../kafka/wire/errors.ts"
 import { partitionName, topicIn } from "../kafka/wire/partitionName.ts"
 import { nowMs } from "../kafka/wire/retry.ts"
 import type { FlowState } from "../flow/status/flowState.ts"
-import { ABANDON_AFTER_MS } from "./awaitTopics.ts"
 import { type FlowProblem, formatProblem, nameSubject } from "../flow/status/problems.ts"
 import { TRUNCATIONS } from "../truncation/reports.ts"
+import { ABANDON_AFTER_MS } from "../flow/patience.ts"
 
 /** Returns null if the target topic exists, otherwise why it could not be created. */
 export type EnsureOutput = (

@@ -10,7 +10,7 @@ import { wasRecreated } from "../kafka/wire/topicId.ts"
 import { listReachableEndOffsets } from "../kafka/admin/listOffsets.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { hasSameTopicId } from "../truncation/logEnds.ts"
-import { ABANDON_AFTER_MS } from "./awaitTopics.ts"
+import { ABANDON_AFTER_MS } from "../flow/patience.ts"
 
 export interface GoalEnd {
   /** Null while the end offset is unknown, for example because the partition has no leader. */

@@ -5,7 +5,6 @@
 import { Clock, Deferred, Effect, Schedule, type Scope } from "effect"
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
 import { pluralize } from "../util/plural.ts"
-import { ABANDON_AFTER_MS } from "../catchUp/awaitTopics.ts"
 import type { ControlLog } from "../flow/control/controlLog.ts"
 import type { Leadership } from "../flow/control/leader.ts"
 import { type ControlTask, runTasks, toTaskOwner, type TaskPorts } from "../flow/control/tasks.ts"
@@ -16,6 +15,7 @@ import { POLL_GAP_MS, SchemaSync, type SyncResult } from "./sync.ts"
 import { makeTranslator } from "./translator.ts"
 import { OnePart, Text } from "../flow/control/fields.ts"
 import { defineKind, withTopic } from "../flow/control/recordKind.ts"
+import { ABANDON_AFTER_MS } from "../flow/patience.ts"
 
 /** [source topic]: why the leader could not copy its schemas with `preserve-ids`. No process writes the topic meanwhile. */
 export const SchemaFailureRecord = defineKind("schema-failure", OnePart, Text, withTopic("source topic", 0))

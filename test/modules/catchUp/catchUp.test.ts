@@ -1,11 +1,11 @@
 import { assert, it } from "@effect/vitest"
 import { Deferred, Effect } from "effect"
-import { ABANDON_AFTER_MS } from "../../../src/catchUp/awaitTopics.ts"
 import { BlockedPartitions } from "../../../src/catchUp/blockedPartitions.ts"
 import { CatchUp } from "../../../src/service/catchUp.ts"
 import { FlowState } from "../../../src/flow/status/flowState.ts"
 import { nowMs } from "../../../src/kafka/wire/retry.ts"
 import { makeEmbedded } from "../../kit/embedded/embedded.ts"
+import { ABANDON_AFTER_MS } from "../../../src/flow/patience.ts"
 
 const flow = { name: "flow", source: "east", target: "west", mode: "share", lanes: 1, wanted: "exactly-once" } as const
 
