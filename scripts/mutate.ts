@@ -14,7 +14,7 @@ import { root } from "./stages.ts"
 import { SUITES } from "./suites.ts"
 
 const USAGE = "npm run mutate -- [--seed 1] [--count 200] [--survivors] [--tests PATH]... [--workers N] [PATH]..."
-const DEFAULT_PATHS = ["src/txn", "src/mirror", "src/share", "src/offsets", "src/repair"]
+const DEFAULT_PATHS = ["src/txn", "src/mirror", "src/share", "src/offsets", "src/progress/repair"]
 const WORK = join(root, ".work/mutate")
 
 /** What a run keeps for `--survivors`. */

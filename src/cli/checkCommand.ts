@@ -1,7 +1,7 @@
 /** `onceover check`, also with `--sample` and `--print-acls`. */
 import { formatWords } from "../flow/findings/commandText.ts"
 import { Effect } from "effect"
-import { describeMissingAcl } from "../acls/missingAcls.ts"
+import { describeMissingAcl } from "../sync/acls/missingAcls.ts"
 import type { CheckReport } from "../commands/check/check.ts"
 import type { SampledBytes, SampledContent, SampledRecord } from "../commands/session/preview/sample.ts"
 import { readOffsetStores } from "../config/mm2/offsetStores.ts"

@@ -4,7 +4,7 @@ import { importFile } from "../config/mm2/load.ts"
 import { type OffsetStore, readOffsetStores } from "../config/mm2/offsetStores.ts"
 import type { ResolvedConfig } from "../config/types.ts"
 import { type FlowStopped, Unavailable } from "../flow/errors.ts"
-import type { OffsetImport } from "../mirrormaker/importOffsets.ts"
+import type { OffsetImport } from "../sync/mirrormaker/importOffsets.ts"
 import { escapeDocument } from "../util/escapeControls.ts"
 import { pluralize } from "../util/plural.ts"
 import { parseFile } from "./arguments.ts"
@@ -17,7 +17,7 @@ export interface ImportArgs {
   readonly takeOver: boolean
 }
 
-const load = async () => ({ importMm2Offsets: (await import("../mirrormaker/importOffsets.ts")).importMm2Offsets })
+const load = async () => ({ importMm2Offsets: (await import("../sync/mirrormaker/importOffsets.ts")).importMm2Offsets })
 
 type ImportCode = Awaited<ReturnType<typeof load>>
 

@@ -34,7 +34,7 @@ const parseRun = ({ has, read }: Options, positionals: ReadonlyArray<string>): R
 
 const load = async () => ({
   runService: (await import("../service/service.ts")).runService,
-  importMm2Offsets: (await import("../mirrormaker/importOffsets.ts")).importMm2Offsets
+  importMm2Offsets: (await import("../sync/mirrormaker/importOffsets.ts")).importMm2Offsets
 })
 
 type RunCode = Awaited<ReturnType<typeof load>>

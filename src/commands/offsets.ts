@@ -7,7 +7,7 @@ import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
 import { findFlow } from "../config/reverseFlow.ts"
 import { FlowStopped, type OpenError } from "../flow/errors.ts"
 import { openTargetSession } from "./session/flowSession.ts"
-import type { OffsetRow } from "../sync/offsetRow.ts"
+import type { OffsetRow } from "../sync/groups/offsetRow.ts"
 import {
   listPositions,
   type OffsetsQuestion,

@@ -2,7 +2,7 @@
  * Divides the offsets of a source partition by what has become of them. Lag, catch-up, gaps, readiness, `verify` and `promote`
  * gather different facts, and all draw their conclusions here. Pure.
  *
- * A partition whose offsets are unknown has no account. It never counts as caught up, and its flow is not ready (progress/hiddenTopics.ts).
+ * A partition whose offsets are unknown has no account. It never counts as caught up, and its flow is not ready (progress/lag/hiddenTopics.ts).
  */
 import { between, EMPTY, intersect, type RangeSet, size, subtract } from "../util/offsetRanges.ts"
 

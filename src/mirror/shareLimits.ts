@@ -1,6 +1,6 @@
 /**
  * Keeps a copy readable for share groups, which lock whole batches and have few locks for each partition. The limits apply only
- * to records that a share group has yet to read (sync/shareReaders.ts).
+ * to records that a share group has yet to read (sync/groups/shareReaders.ts).
  */
 import { partitionName, partitionNameOf } from "../kafka/wire/partitionName.ts"
 import { endOf } from "../util/offsetRanges.ts"

@@ -1,5 +1,5 @@
 /**
- * The fingerprint of the last source batch that a lane has taken. It reveals a restored log (src/truncation). Pure.
+ * The fingerprint of the last source batch that a lane has taken. It reveals a restored log (src/integrity/truncation). Pure.
  *
  * A map record carries its partitions' fingerprints in a header, which releases up to 0.8.0 ignore. This is a stored format, and a
  * test pins its bytes. The header has one item for each source of the record, in the same order:

@@ -1,6 +1,6 @@
 /** Builds a flow's candidate bindings. exactly.once.bindings decides which is tried first. */
 import { Effect } from "effect"
-import { missingOnTransactions } from "../acls/missingAcls.ts"
+import { missingOnTransactions } from "../sync/acls/missingAcls.ts"
 import { targetSettings } from "../config/clients.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
 import { atLeastOnce } from "../txn/atLeastOnce.ts"
@@ -15,7 +15,7 @@ import type { WireError } from "../kafka/wire/errors.ts"
 import type { SettingsError } from "../kafka/wire/settings.ts"
 import type { FlowClusters } from "../flow/connect.ts"
 import type { Log } from "../util/log.ts"
-import { equalOffsets } from "../equal/equalFlow.ts"
+import { equalOffsets } from "../integrity/equal/equalFlow.ts"
 import { offsetModeOf } from "../config/offsetMode.ts"
 
 export interface BindingHooks {

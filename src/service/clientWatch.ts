@@ -1,11 +1,11 @@
 /** The leader's task that stores which groups read with a library that mishandles markers, for `promote` to name them. */
 import { Effect, Schedule } from "effect"
 import { offsetModeOf } from "../config/offsetMode.ts"
-import { planClientRecords, readGroupClients } from "../failover/markerClients.ts"
+import { planClientRecords, readGroupClients } from "../checks/failover/markerClients.ts"
 import { listReachableGroups } from "../kafka/admin/groups.ts"
 import { skipAvoidedBrokers } from "../kafka/wire/avoidedBrokers.ts"
-import { ownGroups } from "../sync/internalGroups.ts"
-import { groupFilter } from "../sync/selectGroups.ts"
+import { ownGroups } from "../sync/groups/internalGroups.ts"
+import { groupFilter } from "../sync/groups/selectGroups.ts"
 import { Clusters, Control, Flow } from "./services.ts"
 
 const INTERVAL_MS = 60_000

@@ -1,15 +1,15 @@
 /**
- * Connects one lane's binding for `offsets: equal` (equal/binding.ts) to the flow's services. That binding writes each batch
+ * Connects one lane's binding for `offsets: equal` (integrity/equal/binding.ts) to the flow's services. That binding writes each batch
  * at its source offset, without a transaction. It needs three things from the flow: a producer (`openProducer`), the flow's current
  * topics (`connectTopics`), and a place to report its progress and its problems.
  */
 import { Deferred, Effect } from "effect"
 import { targetSettings } from "../config/clients.ts"
 import { parseProducerSettings } from "../txn/producer/producerSettings.ts"
-import { type AppendOptions, readExpirationMs } from "../equal/append.ts"
-import { EqualLane, type EqualLaneOptions } from "../equal/binding.ts"
-import { ensureProducerId } from "../equal/equalFlow.ts"
-import { describeLoopBack, describeShared } from "../equal/messages.ts"
+import { type AppendOptions, readExpirationMs } from "../integrity/equal/append.ts"
+import { EqualLane, type EqualLaneOptions } from "../integrity/equal/binding.ts"
+import { ensureProducerId } from "../integrity/equal/equalFlow.ts"
+import { describeLoopBack, describeShared } from "../integrity/equal/messages.ts"
 import { RestartRequested } from "../flow/errors.ts"
 import { loopsBack } from "../topics/topology.ts"
 import { Clusters, Control, Flow, Topics } from "./services.ts"

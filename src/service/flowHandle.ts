@@ -2,7 +2,7 @@ import type { Deferred, Effect } from "effect"
 import type { ResolvedFlow } from "../config/types.ts"
 import type { FlowMetrics } from "../metrics/flowMetrics.ts"
 import type { LedgerMemory } from "../txn/ledger/sharedLedger.ts"
-import type { CatchUp } from "./catchUp.ts"
+import type { CatchUp } from "./catchUp/catchUp.ts"
 import type { FlowState } from "../flow/status/flowState.ts"
 
 /** What the supervisor keeps across restarts of a flow. */

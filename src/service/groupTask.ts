@@ -1,24 +1,24 @@
 /**
- * The leader's periodic group sync. Each pass lists the source's groups if that is due, syncs their offsets (sync/groupSync.ts),
+ * The leader's periodic group sync. Each pass lists the source's groups if that is due, syncs their offsets (sync/groups/groupSync.ts),
  * and renews the synced offsets on the target. The renewal also runs if the sync has failed, because it needs only the target.
  */
 import { Effect } from "effect"
 import { offsetModeOf } from "../config/offsetMode.ts"
 import { skipAvoidedBrokers } from "../kafka/wire/avoidedBrokers.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
-import { groupFilter, type GroupSnapshot, makeGroupRefresh } from "../sync/selectGroups.ts"
-import { reportGroups } from "../sync/groupMessages.ts"
-import type { GroupOffset } from "../sync/groupOffset.ts"
-import { makeGroupPass, type RunGroupPass } from "../sync/groupPass.ts"
-import { makeOffsetRenewal, type RenewalScope } from "../sync/offsetRenewal.ts"
-import { UnchangedOffsets } from "../sync/unchangedOffsets.ts"
+import { groupFilter, type GroupSnapshot, makeGroupRefresh } from "../sync/groups/selectGroups.ts"
+import { reportGroups } from "../sync/groups/groupMessages.ts"
+import type { GroupOffset } from "../sync/groups/groupOffset.ts"
+import { makeGroupPass, type RunGroupPass } from "../sync/groups/groupPass.ts"
+import { makeOffsetRenewal, type RenewalScope } from "../sync/groups/offsetRenewal.ts"
+import { UnchangedOffsets } from "../sync/groups/unchangedOffsets.ts"
 import type { TranslatedFlow } from "./flowTranslator.ts"
-import { type GroupSyncOptions, syncGroups } from "../sync/groupSync.ts"
+import { type GroupSyncOptions, syncGroups } from "../sync/groups/groupSync.ts"
 import { LAST_REFRESH, makePermission } from "../topics/permission.ts"
 import type { CommandFollower } from "../flow/commands/follower.ts"
 import type { ControlTask } from "../flow/control/tasks.ts"
 import { yieldAfterSlice } from "../util/timeSlices.ts"
-import { watchMirrors } from "../sync/internalGroups.ts"
+import { watchMirrors } from "../sync/groups/internalGroups.ts"
 import { nowMs } from "../kafka/wire/retry.ts"
 import { readStoredGroups } from "../flow/state/groups.ts"
 

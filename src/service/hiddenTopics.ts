@@ -1,10 +1,10 @@
 /** Reports the hidden topics of a flow that has no failover check, because it runs until it has caught up, or sees no topic at all. */
 import { Clock, Effect } from "effect"
-import { judgeForFlow } from "../failover/readiness.ts"
-import { applyCheck, readVerdict, toFailoverStatus } from "../failover/readiness/verdict.ts"
-import { reportUnlisted } from "../failover/unlistedTopics.ts"
+import { judgeForFlow } from "../checks/failover/readiness.ts"
+import { applyCheck, readVerdict, toFailoverStatus } from "../checks/failover/readiness/verdict.ts"
+import { reportUnlisted } from "../checks/failover/unlistedTopics.ts"
 import type { FailoverStatus } from "../metrics/failoverStatus.ts"
-import { findHiddenTopics } from "../progress/hiddenTopics.ts"
+import { findHiddenTopics } from "../progress/lag/hiddenTopics.ts"
 import { Clusters, Control, Flow } from "./services.ts"
 
 const INTERVAL_MS = 30_000

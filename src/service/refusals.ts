@@ -14,10 +14,10 @@ import {
   TOPIC_RESOURCE,
   TRANSACTIONAL_ID_RESOURCE,
   WILDCARD
-} from "../acls/acl.ts"
-import { makeAclCommands } from "../acls/aclCommands.ts"
-import { missingOnTopics, missingToCreate } from "../acls/missingAcls.ts"
-import { UNKNOWN_PRINCIPAL } from "../acls/openTarget.ts"
+} from "../sync/acls/acl.ts"
+import { makeAclCommands } from "../sync/acls/aclCommands.ts"
+import { missingOnTopics, missingToCreate } from "../sync/acls/missingAcls.ts"
+import { UNKNOWN_PRINCIPAL } from "../sync/acls/openTarget.ts"
 import type { ResolvedFlow } from "../config/types.ts"
 import type { FlowClusters } from "../flow/connect.ts"
 import { controlTopicName } from "../flow/control/controlLog.ts"
@@ -38,7 +38,7 @@ import { UNNAMED_PRINCIPAL } from "../kafka/wire/security/principal.ts"
 import { historyTopicName } from "../offsets/historyTopic.ts"
 import { offsetsTopicName } from "../offsets/offsetsTopic.ts"
 import { SHARE_ISOLATION_KEY, whyNotReadCommitted } from "../share/groupConfig.ts"
-import { shareGroupConfigs } from "../start/group/prepareShareGroup.ts"
+import { shareGroupConfigs } from "../progress/start/group/prepareShareGroup.ts"
 import type { BindingChoice, BindingName } from "../txn/binding.ts"
 import { ledgerTopicName } from "../txn/ledger/ledgerTopic.ts"
 import { reasonsOf } from "./bindings.ts"

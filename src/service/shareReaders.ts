@@ -1,7 +1,7 @@
 /** Polls the applications' share groups for the lanes. Each process polls by itself, so that it knows before its first write. */
 import { Deferred, Effect } from "effect"
 import type { FlowProblem, ProblemOwner } from "../flow/status/problems.ts"
-import { type ClusterRole, ShareReaders } from "../sync/shareReaders.ts"
+import { type ClusterRole, ShareReaders } from "../sync/groups/shareReaders.ts"
 import { Clusters, Control, Flow, Topics } from "./services.ts"
 import { rest } from "../util/pace.ts"
 

@@ -1,7 +1,7 @@
 /**
  * Connects the watch for truncated source logs to a flow's ledger, group and offset map.
  *
- * The watch replays a partition whose log has lost its end (src/truncation). It needs to know how far the flow has processed
+ * The watch replays a partition whose log has lost its end (src/integrity/truncation). It needs to know how far the flow has processed
  * each partition, which the ledger shows, or else the group. Group sync, through `unchecked`, moves no group in a log that the watch
  * has not confirmed.
  */
@@ -10,9 +10,9 @@ import { offsetModeOf } from "../config/offsetMode.ts"
 import { readGroupProgress } from "../kafka/admin/groupProgress.ts"
 import { listReachableHighWatermarks } from "../kafka/admin/listOffsets.ts"
 import { type MirroredPartition, toSourcePartition } from "../offsets/snapshot.ts"
-import { nameOf, toRequestedLogs } from "../truncation/logEnds.ts"
-import { readCurrentMap } from "../truncation/compareCopies.ts"
-import { TruncationWatch } from "../truncation/truncationWatch.ts"
+import { nameOf, toRequestedLogs } from "../integrity/truncation/logEnds.ts"
+import { readCurrentMap } from "../integrity/truncation/compareCopies.ts"
+import { TruncationWatch } from "../integrity/truncation/truncationWatch.ts"
 import { doneEnd } from "../txn/ledger/positions.ts"
 import { endOf } from "../util/offsetRanges.ts"
 import { Clusters, Control, Flow, Ledger, Monitor, OffsetMapping, Topics } from "./services.ts"

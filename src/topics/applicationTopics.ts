@@ -3,7 +3,7 @@
  *
  * A topic is an application's if it has other records than heartbeats, or is empty and not compacted as a heartbeat topic is. The
  * result is stored, because it decides the copy's name under the identity policy. For the same reason, a topic that has a prefixed
- * copy there already keeps it, and a finding says how to change that (failover/heartbeatTopics.ts).
+ * copy there already keeps it, and a finding says how to change that (checks/failover/heartbeatTopics.ts).
  */
 import { Effect } from "effect"
 import { compilePatterns } from "../config/pattern.ts"

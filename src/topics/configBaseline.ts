@@ -54,7 +54,7 @@ export interface ConfigHistory {
   readonly isReverseFlow: boolean
   /** Null if no sync has stored one, as under an earlier release. */
   readonly baseline: ConfigBaseline | null
-  /** The target may have records that the source lacks (differences/onlyCopies.ts), or `reverse` has found some. */
+  /** The target may have records that the source lacks (integrity/differences/onlyCopies.ts), or `reverse` has found some. */
   readonly isOnlyCopy: boolean
   /** The values in the flow's own requests that may have arrived after later ones (flow/control/unansweredRequests.ts). */
   readonly unanswered?: ReadonlyArray<Pick<ConfigChange, "name" | "to">>

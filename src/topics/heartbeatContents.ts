@@ -27,7 +27,7 @@ const TIMEOUT_MS = 10_000
 /** The names and ids of the topics that had heartbeats. They are not read again, so that an outage cannot change the result. */
 const confirmed = new WeakMap<Cluster, Set<string>>()
 
-/** The key has two strings, and the value has version 0 and a time (mirrormaker/formats.ts). */
+/** The key has two strings, and the value has version 0 and a time (sync/mirrormaker/formats.ts). */
 const isHeartbeat = (key: Buffer | null, value: Buffer | null): boolean => {
   if (key === null || key.length < 4 || value?.length !== 10 || value.readInt16BE(0) !== 0) return false
   const sourceEnd = 2 + key.readUInt16BE(0)

@@ -1,7 +1,7 @@
 /**
  * With `on.target.recreated: refill`, keeps the lanes from writing to a recreated copy, so that no new record precedes the refill.
  *
- * The topic refresh orders the refill before it stores the copy's new id (guards/refill.ts). So a lane may write only to the stored
+ * The topic refresh orders the refill before it stores the copy's new id (checks/guards/refill.ts). So a lane may write only to the stored
  * id. If that is newer than this run of the flow, a replay that is newer too must start first.
  */
 import { Latch } from "effect"

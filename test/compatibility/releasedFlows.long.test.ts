@@ -2,7 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { existsSync, readFileSync } from "node:fs"
-import type { Acl } from "../../src/acls/acl.ts"
+import type { Acl } from "../../src/sync/acls/acl.ts"
 import { alterGroupOffsets } from "../../src/kafka/admin/groups.ts"
 import * as controlRecords from "../kit/controlRecords.ts"
 import { makeControlLog } from "../../src/flow/control/controlLog.ts"

@@ -12,7 +12,7 @@ export interface Canary extends Patch {
 }
 
 const EARLY_OFFSETS: Patch = {
-  file: "sync/groupSync.ts",
+  file: "sync/groups/groupSync.ts",
   find: /\.\.\.request\.target, \.\.\.commit/,
   replace: "$&, offset: Math.max(0, commit.offset - 2)"
 }
@@ -27,7 +27,7 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
   },
   "forgets-local-groups": {
     invariant: 28,
-    file: "sync/localGroups.ts",
+    file: "sync/groups/localGroups.ts",
     find: /stored === undefined \|\|/,
     replace: "true ||",
     script: "application-at-both-sites"
@@ -81,21 +81,21 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
   },
   "deletes-despite-a-cut": {
     invariant: 4,
-    file: "sync/deletions.ts",
+    file: "sync/configs/deletions.ts",
     find: /const cuts = listCuts\(records\)/,
     replace: "const cuts = []",
     script: "source-deleted-after-cut"
   },
   "adopts-archived-records": {
     invariant: 6,
-    file: "start/prepare.ts",
+    file: "progress/start/prepare.ts",
     find: /listBacklog\?\.\(at\) \?\? rangeSet\(listRedelivered\(at\)\)/,
     replace: "[]",
     script: "guarantee-switch-with-archived-records"
   },
   "trusts-the-share-group": {
     invariant: 11,
-    file: "repair/flowRepairs.ts",
+    file: "progress/repair/flowRepairs.ts",
     find: /subtract\(EVERY_OFFSET, of\(at\)\)/,
     replace: "EVERY_OFFSET",
     script: "quota-on-a-share-group"
@@ -109,7 +109,7 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
   },
   "passes-a-gap-silently": {
     invariant: 5,
-    file: "gaps/gapPolicy.ts",
+    file: "progress/gaps/gapPolicy.ts",
     find: /gaps\.length === 0/,
     replace: "true",
     script: "loss-during-drain"
@@ -137,14 +137,14 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
   },
   "overlooks-a-reset": {
     invariant: 7,
-    file: "sync/laterOffsets.ts",
+    file: "sync/groups/laterOffsets.ts",
     find: /records === 0/,
     replace: "true",
     script: "reset-before-promotion"
   },
   "carries-no-config-back": {
     invariant: 8,
-    file: "sync/configPlan.ts",
+    file: "sync/configs/configPlan.ts",
     find: /selectChanges\(wanted,/,
     replace: "selectChanges([],",
     script: "round-trip"
@@ -180,7 +180,7 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
   },
   "stays-ready-without-a-target": {
     invariant: 12,
-    file: "failover/readiness/readinessWatch.ts",
+    file: "checks/failover/readiness/readinessWatch.ts",
     find: /\.\.\.judgeForFlow\(flow, findings\), /,
     replace: "",
     script: "ready-until-the-target-is-silent"
@@ -199,21 +199,21 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
   },
   "forgets-findings-in-an-outage": {
     invariant: 13,
-    file: "failover/readiness/verdict.ts",
+    file: "checks/failover/readiness/verdict.ts",
     find: /\.\.\.findings, \.\.\.kept/,
     replace: "...findings",
     script: "finding-outlives-leader-and-source"
   },
   "forces-without-the-gaps": {
     invariant: 13,
-    file: "failover/gapFindings.ts",
+    file: "checks/failover/gapFindings.ts",
     find: /used\.has\(topic\)/,
     replace: "false",
     script: "loss-outlives-restart-and-source"
   },
   "accepts-a-gap-at-a-restart": {
     invariant: 13,
-    file: "gaps/gapPolicy.ts",
+    file: "progress/gaps/gapPolicy.ts",
     find: /yield\* this\.#decide\(open\)/,
     replace: "yield* store.write(open.map((gap) => planGap({ ...gap, isAccepted: true })))",
     script: "loss-outlives-restart-and-source"
@@ -234,7 +234,7 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
   },
   "times-a-stall-from-its-start": {
     invariant: 15,
-    file: "progress/openTransactions.ts",
+    file: "progress/lag/openTransactions.ts",
     find: /isTimed = this\.#previous\.has\(partition\) && .*/,
     replace: `isTimed = true`,
     script: "open-transaction-across-a-restart"
@@ -248,28 +248,28 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
   },
   "overlooks-a-passed-gap": {
     invariant: 15,
-    file: "failover/gapFindings.ts",
+    file: "checks/failover/gapFindings.ts",
     find: /!isBlocking\(gap\)/,
     replace: `false`,
     script: "absences-on-a-standby"
   },
   "takes-any-deletion-for-retention": {
     invariant: 15,
-    file: "differences/judge.ts",
+    file: "integrity/differences/judge.ts",
     find: /observed\.copyFill === "full"/,
     replace: `true`,
     script: "copies-deleted-before-promotion"
   },
   "takes-a-hidden-topic-for-deleted": {
     invariant: 15,
-    file: "progress/hiddenTopics.ts",
+    file: "progress/lag/hiddenTopics.ts",
     find: /!deleted\.has\(topic\)/,
     replace: `false`,
     script: "grants-revoked-before-promotion"
   },
   "advises-an-offset-before-purged-records": {
     invariant: 6,
-    file: "failover/groupDifferences.ts",
+    file: "checks/failover/groupDifferences.ts",
     find: /"to-offset": deletedUnread\.targetOffset/,
     replace: "$& - 1",
     script: "groups-differ-on-the-standby"
@@ -290,14 +290,14 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
   },
   "is-readier-than-a-group": {
     invariant: 15,
-    file: "failover/readiness/serviceFindings.ts",
+    file: "checks/failover/readiness/serviceFindings.ts",
     find: /partitions\.has\("ahead"\)/,
     replace: `false`,
     script: "group-reset-on-a-standby"
   },
   "forgets-a-reverted-config": {
     invariant: 15,
-    file: "sync/configSync.ts",
+    file: "sync/configs/configSync.ts",
     find: /yield\* storeDestructive\(options, all\)/,
     replace: "",
     script: "copies-changed-by-clients"
@@ -318,7 +318,7 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
   },
   "takes-retention-for-a-deletion": {
     invariant: 15,
-    file: "differences/judge.ts",
+    file: "integrity/differences/judge.ts",
     find: /listCovered\(observed\)/,
     replace: "listCovered({ ...observed, onSource: undefined })",
     script: "ordinary-days"
@@ -332,7 +332,7 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
   },
   "syncs-configs-by-name": {
     invariant: 19,
-    file: "sync/configSync.ts",
+    file: "sync/configs/configSync.ts",
     find: /!replaced\.has\(topic\)/,
     replace: "true",
     script: "copy-replaced-by-a-live-topic"
@@ -409,14 +409,14 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
   },
   "takes-a-purge-for-a-gap": {
     invariant: 24,
-    file: "progress/lag.ts",
+    file: "progress/lag/lag.ts",
     find: /suggestsGap\(evidence\)/,
     replace: "false",
     script: "purge-and-restart-without-the-ledger"
   },
   "owes-a-group-purged-records": {
     invariant: 24,
-    file: "sync/missedRecords.ts",
+    file: "sync/groups/missedRecords.ts",
     find: /keepsAsMuch\(request\) \?/,
     replace: "false ?",
     script: "purge-before-a-round-trip"
@@ -430,14 +430,14 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
   },
   "excuses-every-deletion": {
     invariant: 26,
-    file: "differences/judge.ts",
+    file: "integrity/differences/judge.ts",
     find: /expired: below\(onSource\.end\)/,
     replace: "expired: ALL",
     script: "copies-deleted-after-a-purge"
   },
   "skips-a-moving-groups-topics": {
     invariant: 26,
-    file: "failover/snapshot.ts",
+    file: "checks/failover/snapshot.ts",
     find: /scope\.readTopics\?\.has\(source\) === true/,
     replace: "false",
     script: "stray-record-before-a-group-moves"

@@ -27,7 +27,7 @@ const REPLACED: Readonly<Record<string, string>> = {
   "cli/outputFile.ts": "createFile",
   "cli/logging.ts": "makePino",
   "service/instanceId.ts": "claimInstance",
-  "schemas/http.ts": "openTransport",
+  "sync/schemas/http.ts": "openTransport",
   "metrics/http.ts": "serveHttp",
   "metrics/processMetrics.ts": "registerProcessMetrics",
   "mirror/copy/yieldEventLoop.ts": "yieldIfDue"

@@ -5,7 +5,7 @@ import type * as Logging from "../../src/cli/logging.ts"
 import type { RegistryConnection } from "../../src/config/registrySettings.ts"
 import type { HttpOptions } from "../../src/metrics/http.ts"
 import type * as Pool from "../../src/kafka/wire/client/brokerPool.ts"
-import type { SendRequest } from "../../src/schemas/http.ts"
+import type { SendRequest } from "../../src/sync/schemas/http.ts"
 import type { RegistryDouble } from "../kit/registry.ts"
 
 export class Host extends Context.Service<Host, {

@@ -68,7 +68,7 @@ describe("imports go downward only", () => {
   })
 
   it("the pipeline imports only the folders below it, types included", () => {
-    const imports = ["mirror/lane.ts", "sync/groupSync.ts", "service/flow.ts", "flow/errors.ts", "txn/binding.ts"]
+    const imports = ["mirror/lane.ts", "sync/groups/groupSync.ts", "service/flow.ts", "flow/errors.ts", "txn/binding.ts"]
     const report = lint("src/mirror", imports.map((file) => `export type * from "../../${file}"\n`).join(""))
     const rejected = [...report.matchAll(/src\/mirror may not import src\/(\S+),/g)]
     assert.sameMembers(rejected.map((match) => match[1]), ["sync", "service"])
@@ -141,7 +141,7 @@ describe("sibling folders do not import each other", () => {
 
 describe("commands reach a flow through its session", () => {
   it("they may import the session, types and pure code, and no other effect of a flow", () => {
-    const lag = "progress/lag.ts"
+    const lag = "progress/lag/lag.ts"
     const text = [
       `import { openSession } from "../session/flowSession.ts"`,
       `import { observeLag as observe, type ProgressTracker } from "../../${lag}"`,
@@ -149,7 +149,7 @@ describe("commands reach a flow through its session", () => {
       `export { connectFlow } from "../../flow/connect.ts"`,
       `export const load = () => import("../../service/service.ts")`
     ].join("\n")
-    const report = lint("src/commands", text, [`src/${lag}`, "src/failover/snapshot.ts"])
+    const report = lint("src/commands", text, [`src/${lag}`, "src/checks/failover/snapshot.ts"])
     assert.sameMembers([...report.matchAll(/may not import (.*) from there/g)].map((match) => match[1]), [
       "observeLag",
       "connectFlow",

@@ -3,7 +3,7 @@ import { Effect } from "effect"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
 import { makeCluster } from "../../kafka/wire/client/clusterClient.ts"
 import type { SampledRecord } from "../session/preview/sample.ts"
-import type { MissingAcl } from "../../acls/missingAcls.ts"
+import type { MissingAcl } from "../../sync/acls/missingAcls.ts"
 import { shareClusters } from "../../flow/sharedClusters.ts"
 import { readFindings } from "../readiness.ts"
 import { describeByOutcome, type JudgedFinding, judgeForRun } from "../../flow/findings/verdict.ts"
@@ -16,7 +16,7 @@ import { sourceSettings, targetSettings } from "../../config/clients.ts"
 import { isFailoverDisabled } from "../../config/purpose.ts"
 import { mayMask } from "../../config/transforms.ts"
 import { findFindingIn } from "../../flow/findings/remedy.ts"
-import type { FlowReader } from "../../failover/reader.ts"
+import type { FlowReader } from "../../checks/failover/reader.ts"
 
 // What `check` reports about a flow's transforms.
 

@@ -6,12 +6,12 @@
  * Either would make the group read records again.
  */
 import { Effect } from "effect"
-import { reportStaleOffsets } from "../../failover/groupMoves.ts"
-import { isStuck } from "../../failover/offsetFindings.ts"
-import type { FailoverSnapshot, TopicSnapshot } from "../../failover/snapshot.ts"
+import { reportStaleOffsets } from "../../checks/failover/groupMoves.ts"
+import { isStuck } from "../../checks/failover/offsetFindings.ts"
+import type { FailoverSnapshot, TopicSnapshot } from "../../checks/failover/snapshot.ts"
 import type { Finding } from "../../flow/findings/finding.ts"
 import { knownOr, toKnown } from "../../flow/findings/observed.ts"
-import type { AssessedOffset } from "../../sync/groupPass.ts"
+import type { AssessedOffset } from "../../sync/groups/groupPass.ts"
 import { advanceMovedGroups } from "../session/send/groups.ts"
 import { makeMoveFindingsRecords, replaceStoredFindings } from "./earlierFindings.ts"
 import type { Promotion, PromotionOutcome, Stage } from "./promotion.ts"

@@ -1,7 +1,7 @@
 /** What the operator has to do before the clients start on the target. Pure. */
 import type { ResolvedFlow } from "../../config/types.ts"
 import { describeIsolation } from "../session/preview/isolation.ts"
-import { MARKER_RISK } from "../../failover/markerClients.ts"
+import { MARKER_RISK } from "../../checks/failover/markerClients.ts"
 import { listUnpredictable } from "../../mirror/transforms/routed.ts"
 import { listFirst } from "../../util/text.ts"
 import type { PromotedFlow } from "./report.ts"

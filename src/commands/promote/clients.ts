@@ -1,9 +1,9 @@
 /** The stages that check that the source's clients have stopped. */
 import { Duration, Effect } from "effect"
-import { type ClientActivity, findActiveClients, findNewTopics, listMovingGroups } from "../../failover/activity.ts"
-import { movesAnything, readTopicSnapshot } from "../../failover/snapshot.ts"
-import { findActiveProducers, QUIET_PERIOD, readSourceEnds, type SourceEnds } from "../../failover/sourceEnds.ts"
-import { isComparable, toNames } from "../../failover/topicInventory.ts"
+import { type ClientActivity, findActiveClients, findNewTopics, listMovingGroups } from "../../checks/failover/activity.ts"
+import { movesAnything, readTopicSnapshot } from "../../checks/failover/snapshot.ts"
+import { findActiveProducers, QUIET_PERIOD, readSourceEnds, type SourceEnds } from "../../checks/failover/sourceEnds.ts"
+import { isComparable, toNames } from "../../checks/failover/topicInventory.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
 import type { Promotion, Stage } from "./promotion.ts"
 import { readGroups } from "../session/read/flowParts.ts"

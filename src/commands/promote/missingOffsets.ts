@@ -1,7 +1,7 @@
 /**
  * The partitions in which a moving consumer group has no offset, although it reads their topic. librdkafka, for one, commits only
  * where it has read a record. The group starts there at its auto.offset.reset, which is latest by default. A share group starts
- * such a partition at its first record (sync/sharePositions.ts). Pure.
+ * such a partition at its first record (sync/groups/sharePositions.ts). Pure.
  */
 import { knownOr } from "../../flow/findings/observed.ts"
 import {

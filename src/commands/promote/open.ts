@@ -4,14 +4,14 @@ import { listDirections } from "../../config/reverseFlow.ts"
 import type { ResolvedFlow } from "../../config/types.ts"
 import { type CommandWords, makeCommand } from "../../flow/findings/commandText.ts"
 import { CommandError, refuse } from "../../flow/commands/sender.ts"
-import { type FailoverScope, isInScope, WHOLE_FLOW } from "../../failover/scope.ts"
+import { type FailoverScope, isInScope, WHOLE_FLOW } from "../../checks/failover/scope.ts"
 import {
   applyScope,
   listMovingOffsets,
   listScopeTopics,
   readTopicSnapshot,
   type TopicSnapshot
-} from "../../failover/snapshot.ts"
+} from "../../checks/failover/snapshot.ts"
 import { makeFileFilter } from "../../topics/naming.ts"
 import { beginRun, type WatchedRun } from "../commandRun.ts"
 import type { OnProgress } from "../progress.ts"
@@ -23,10 +23,10 @@ import { makeAdvisedError } from "../../flow/findings/remedy.ts"
 import { type FlowSession, openConfirmedSession, openTargetSession, startSending } from "../session/flowSession.ts"
 import { adviseOnSourceBlocks } from "../session/lostTarget.ts"
 import { compilePatterns } from "../../config/pattern.ts"
-import { listTopicsOf } from "../../failover/groupInventory.ts"
+import { listTopicsOf } from "../../checks/failover/groupInventory.ts"
 import { UnjoinedGroups } from "./unjoinedGroups.ts"
-import { omitHeartbeats, toNames } from "../../failover/topicInventory.ts"
-import { reportUnlisted } from "../../failover/unlistedTopics.ts"
+import { omitHeartbeats, toNames } from "../../checks/failover/topicInventory.ts"
+import { reportUnlisted } from "../../checks/failover/unlistedTopics.ts"
 import { readMirroredTopics } from "../session/read/mirroredTopics.ts"
 import { readGroups } from "../session/read/flowParts.ts"
 import { findEarlierPauses } from "../../flow/state/upgrade.ts"

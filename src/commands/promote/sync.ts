@@ -1,6 +1,6 @@
 /** The stages that do the flow's periodic tasks once more. The snapshot reports what is left. */
 import { Effect } from "effect"
-import { listScopeTopics, listUsedTopics, movesAnything } from "../../failover/snapshot.ts"
+import { listScopeTopics, listUsedTopics, movesAnything } from "../../checks/failover/snapshot.ts"
 import { asFindings } from "../runner.ts"
 import type { Stage } from "./promotion.ts"
 import { compareDoubtfulKeys } from "../session/keys/compareKeys.ts"
@@ -9,7 +9,7 @@ import { applyAppendTime, planAppendTime, setsTimestampType } from "../session/s
 import { checkSourceGaps } from "../session/gaps.ts"
 import { copySchemas } from "../session/send/schemas.ts"
 import type { ChangingRequest } from "../../flow/control/unansweredRequests.ts"
-import { isPromoted } from "../../failover/topicInventory.ts"
+import { isPromoted } from "../../checks/failover/topicInventory.ts"
 import { awaitLateRequests } from "../session/send/lateRequests.ts"
 
 const isDeletion = ({ api }: ChangingRequest): boolean => api === "DeleteAcls"

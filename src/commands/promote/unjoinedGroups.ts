@@ -4,7 +4,7 @@
  * read, or has committed nothing for `SILENCE_MS`.
  */
 import { Effect } from "effect"
-import type { ListedGroup } from "../../failover/groupInventory.ts"
+import type { ListedGroup } from "../../checks/failover/groupInventory.ts"
 import { aboutGroup, type Finding, makeFinding } from "../../flow/findings/finding.ts"
 import { findTopics } from "../../kafka/admin/findTopics.ts"
 import { listLastStableOffsets, toTopicLogs } from "../../kafka/admin/listOffsets.ts"

@@ -1,7 +1,7 @@
 /** Decides what stranded records mean for a reversal. The advice to leave records always names one topic. Pure. */
 import type { ResolvedFlow } from "../../config/types.ts"
 import { makeCommand } from "../../flow/findings/commandText.ts"
-import type { StrandedCount } from "../../failover/stranded.ts"
+import type { StrandedCount } from "../../checks/failover/stranded.ts"
 import {
   aboutFlow,
   aboutGroup,

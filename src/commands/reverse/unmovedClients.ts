@@ -3,7 +3,7 @@
  * would make a standby of the topic that they use. Changes nothing.
  */
 import { Effect } from "effect"
-import { type ListedGroup, listTopicsOf } from "../../failover/groupInventory.ts"
+import { type ListedGroup, listTopicsOf } from "../../checks/failover/groupInventory.ts"
 import { makeCommand } from "../../flow/findings/commandText.ts"
 import { aboutFlow, aboutTopic, type Finding, makeFinding } from "../../flow/findings/finding.ts"
 import { knownOr, observe } from "../../flow/findings/observed.ts"

@@ -2,7 +2,7 @@
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
 import type { CommandSender } from "../../flow/commands/sender.ts"
 import type { Remedy } from "../../flow/findings/finding.ts"
-import type { FlowReader } from "../../failover/reader.ts"
+import type { FlowReader } from "../../checks/failover/reader.ts"
 
 /** One flow's part of a command, and the progress lines that it prints. */
 export interface CommandRun {

@@ -1,23 +1,23 @@
 /**
  * Finds source gaps for `check` and `promote`. A gap is a range of records that the source deleted before they were mirrored.
  *
- * The commands run the check of a starting flow (guards/sourceGap.ts), so that they cannot disagree with it. That check writes each gap
+ * The commands run the check of a starting flow (checks/guards/sourceGap.ts), so that they cannot disagree with it. That check writes each gap
  * as a control record. Here it writes to a copy of the control records in memory, from which only `promote` stores the new ones.
  */
 import { Effect } from "effect"
 import type { ResolvedFlow } from "../../config/types.ts"
-import { assessGaps } from "../../failover/gapFindings.ts"
-import { toUnchecked } from "../../failover/readiness.ts"
-import { listUsedTopics, type TopicSnapshot } from "../../failover/snapshot.ts"
-import { isComparable } from "../../failover/topicInventory.ts"
+import { assessGaps } from "../../checks/failover/gapFindings.ts"
+import { toUnchecked } from "../../checks/failover/readiness.ts"
+import { listUsedTopics, type TopicSnapshot } from "../../checks/failover/snapshot.ts"
+import { isComparable } from "../../checks/failover/topicInventory.ts"
 import type { ControlRecords } from "../../flow/control/recordKind.ts"
 import { requireKnown } from "../../flow/findings/observed.ts"
-import type { GuardContext } from "../../guards/facts.ts"
-import { watchSourceGaps } from "../../guards/sourceGap.ts"
+import type { GuardContext } from "../../checks/guards/facts.ts"
+import { watchSourceGaps } from "../../checks/guards/sourceGap.ts"
 import { buildChain } from "../../mirror/transforms/build.ts"
-import type { GapStore } from "../../gaps/gapPolicy.ts"
-import { type GapMonitor, makePreviewMonitor } from "../../gaps/sourceMonitor.ts"
-import { makeDoneLookup } from "../../gaps/doneLookup.ts"
+import type { GapStore } from "../../progress/gaps/gapPolicy.ts"
+import { type GapMonitor, makePreviewMonitor } from "../../progress/gaps/sourceMonitor.ts"
+import { makeDoneLookup } from "../../progress/gaps/doneLookup.ts"
 import type { Log } from "../../util/log.ts"
 import type { DryRunOption, SendContext } from "./context.ts"
 

@@ -6,9 +6,9 @@ import { Context, Effect, type Scope } from "effect"
 import { keepControlLogs } from "../../flow/control/controlLog.ts"
 import { shareControlTopics } from "../../flow/control/otherControlTopics.ts"
 import type { Cluster } from "../../kafka/wire/cluster.ts"
-import { keepExpiryAnswers } from "../../differences/expiry.ts"
+import { keepExpiryAnswers } from "../../integrity/differences/expiry.ts"
 import { type KeptMaps, openOffsetsTopic } from "../../offsets/offsetsTopic.ts"
-import type { OpenFlow } from "../../sync/groupPass.ts"
+import type { OpenFlow } from "../../sync/groups/groupPass.ts"
 
 /** A translation applies the stored replays to its map, so a comparison cannot share that one. */
 type MapUse = "translation" | "comparison"

@@ -1,17 +1,17 @@
 /** Runs the failover check once, for `check`, `plan` and `retire`. The flow need not be running. */
 import { Effect } from "effect"
 import type { Cluster } from "../../kafka/wire/cluster.ts"
-import type { FlowReader } from "../../failover/reader.ts"
-import { makeReadinessCheck, passNoGroups } from "../../failover/readiness.ts"
+import type { FlowReader } from "../../checks/failover/reader.ts"
+import { makeReadinessCheck, passNoGroups } from "../../checks/failover/readiness.ts"
 import { observe, requireKnown, toKnown } from "../../flow/findings/observed.ts"
 import { inStep } from "../progress.ts"
 import { openFlow } from "./offsets/openFlow.ts"
-import { makeGroupPass } from "../../sync/groupPass.ts"
-import { makeDoneLookup } from "../../gaps/doneLookup.ts"
+import { makeGroupPass } from "../../sync/groups/groupPass.ts"
+import { makeDoneLookup } from "../../progress/gaps/doneLookup.ts"
 import type { Translator } from "../../offsets/translator.ts"
 import { Unavailable } from "../../flow/errors.ts"
-import { readGroupInventory } from "../../failover/groupInventory.ts"
-import { type FailoverSnapshot, listMovingOffsets } from "../../failover/snapshot.ts"
+import { readGroupInventory } from "../../checks/failover/groupInventory.ts"
+import { type FailoverSnapshot, listMovingOffsets } from "../../checks/failover/snapshot.ts"
 
 const checkOnce = Effect.fnUntraced(function*(reader: FlowReader) {
   const ledger = yield* makeDoneLookup(yield* requireKnown(reader.clusters), reader.flow.name, { isRequired: false })

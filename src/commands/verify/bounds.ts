@@ -18,11 +18,11 @@ import { partitionIndexes, partitionName, partitionNameOf } from "../../kafka/wi
 import { nowMs } from "../../kafka/wire/retry.ts"
 import type { ControlRecords } from "../../flow/control/recordKind.ts"
 import { accountFor } from "../../flow/account.ts"
-import { readPositions } from "../../progress/positions.ts"
+import { readPositions } from "../../progress/lag/positions.ts"
 import { sum } from "../../util/sum.ts"
 import { offsetModeOf } from "../../config/offsetMode.ts"
-import { listBegun } from "../../equal/equalFlow.ts"
-import { type EqualPartition, readTargetLogs } from "../../equal/targetLogs.ts"
+import { listBegun } from "../../integrity/equal/equalFlow.ts"
+import { type EqualPartition, readTargetLogs } from "../../integrity/equal/targetLogs.ts"
 import { findTopics } from "../../kafka/admin/findTopics.ts"
 import {
   listEndOffsets,

@@ -7,7 +7,7 @@ import type { TransformOutcome } from "../../mirror/transforms/transform.ts"
 import { contains } from "../../util/offsetRanges.ts"
 import type { Rec } from "../../kafka/wire/batch/records.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
-import type { MappedRecords } from "../../schemas/idCheck.ts"
+import type { MappedRecords } from "../../sync/schemas/idCheck.ts"
 import type { ComparedRange, TargetRange } from "./ranges.ts"
 
 export interface ExpectedVisitor {

@@ -6,7 +6,7 @@ import type { MirroredTopic } from "../../topics/selectTopics.ts"
 import type { VerifyOptions } from "./options.ts"
 import { mayReroute } from "../../config/transforms.ts"
 import type { FlowSession } from "../session/flowSession.ts"
-import type { MapIds } from "../../schemas/idCheck.ts"
+import type { MapIds } from "../../sync/schemas/idCheck.ts"
 import { listRepeatable } from "./repeatable.ts"
 import type { makeRunsFinder } from "../session/read/openRuns.ts"
 

@@ -1,7 +1,7 @@
 /** Adds to the reports the keys that a purge has removed from a compacted source topic, and that its copy still has. */
 import { Effect } from "effect"
 import type { ControlRecords } from "../../flow/control/recordKind.ts"
-import type { KeyedFlow } from "../../sync/tombstones.ts"
+import type { KeyedFlow } from "../../sync/configs/tombstones.ts"
 import type { MirroredTopic } from "../../topics/selectTopics.ts"
 import { comparePurgedKeys } from "../session/keys/purgedKeys.ts"
 import { formatKey } from "./lastValues.ts"

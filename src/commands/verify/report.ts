@@ -1,5 +1,5 @@
 /** The result of `onceover verify`: the JSON document of --json, from which the terminal output is rendered too. */
-import type { StartCounts } from "../../failover/startFindings.ts"
+import type { StartCounts } from "../../checks/failover/startFindings.ts"
 
 export interface Bounds {
   /** Offsets: `from` is inclusive, `to` is exclusive. */

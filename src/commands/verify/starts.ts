@@ -1,15 +1,15 @@
 /**
  * A comparison begins at the first record that both logs have. This accounts for the records before that, which only one of them has
- * (differences/judge.ts).
+ * (integrity/differences/judge.ts).
  */
 import { Effect } from "effect"
-import { countStarts, type StartCounts } from "../../failover/startFindings.ts"
+import { countStarts, type StartCounts } from "../../checks/failover/startFindings.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
 import type { ControlRecords } from "../../flow/control/recordKind.ts"
-import { type LogPair, type Measurement, measureStarts } from "../../differences/measure.ts"
+import { type LogPair, type Measurement, measureStarts } from "../../integrity/differences/measure.ts"
 import type { Runs } from "../../offsets/runs.ts"
-import type { MeasuredPair } from "../../differences/observe.ts"
-import { UNLIMITED } from "../../differences/retention.ts"
+import type { MeasuredPair } from "../../integrity/differences/observe.ts"
+import { UNLIMITED } from "../../integrity/differences/retention.ts"
 import {
   between,
   EMPTY,

@@ -2,11 +2,11 @@
 import { Effect } from "effect"
 import type { Cluster } from "../../kafka/wire/cluster.ts"
 import { type ConfigValues, describeTopicConfigs, valuesOf } from "../../kafka/admin/describeConfigs.ts"
-import { countTurns } from "../../sync/configHistory.ts"
+import { countTurns } from "../../sync/configs/configHistory.ts"
 import { makeConfigRules } from "../../topics/configs.ts"
 import { findManagedTargets } from "../../topics/managedTargets.ts"
 import { deletesMore, TOPIC_LIMITS } from "../../topics/topicLimits.ts"
-import { toRetention } from "../../differences/retention.ts"
+import { toRetention } from "../../integrity/differences/retention.ts"
 import type { PlanRequest } from "./planRequest.ts"
 
 export type ConfigsByTopic = ReadonlyMap<string, ConfigValues>

@@ -20,7 +20,7 @@ export type Lifetime =
   | { readonly lasts: "with its topic"; readonly subject: TopicSubject; readonly part: number }
   | { readonly lasts: "with the flow" | "until deleted"; readonly subject: OtherSubject }
 
-/** The record expires once both clusters have deleted its topic (sync/expiredRecords.ts). `part` is the subject's index in the key. */
+/** The record expires once both clusters have deleted its topic (sync/configs/expiredRecords.ts). `part` is the subject's index in the key. */
 export const withTopic = (subject: TopicSubject, part: number): Lifetime => ({ lasts: "with its topic", subject, part })
 
 /** The record may stay until `retire`. */

@@ -6,7 +6,7 @@ import type { TopicPartition } from "../../kafka/wire/partitionName.ts"
 
 /**
  * [compacted source topic]: every tombstone that was written before `atMs` has been mirrored, except those of `deletedKeys`
- * keys (sync/tombstones.ts). `ends`: the source's end offsets at that time, or empty if they are unknown.
+ * keys (sync/configs/tombstones.ts). `ends`: the source's end offsets at that time, or empty if they are unknown.
  */
 export const TombstoneCheckRecord = defineKind(
   "tombstones",

@@ -30,7 +30,7 @@ export const AheadGroupRecord = defineKind(
 
 /**
  * []: the `name` of the process or command that commits the groups' offsets on the target. Or it has stopped, and has stored all
- * that it has committed, except for the `incomplete` groups (sync/commitWatch.ts).
+ * that it has committed, except for the `incomplete` groups (sync/groups/commitWatch.ts).
  */
 export const GroupCommitterRecord = defineKind(
   "group-committer",
@@ -41,7 +41,7 @@ export const GroupCommitterRecord = defineKind(
 
 /**
  * [group id]: the group has a life of its own on the target, as its offset in this target partition has shown. `cut` is the version
- * of the topic's last cut at that time, or 0 (sync/localGroups.ts).
+ * of the topic's last cut at that time, or 0 (sync/groups/localGroups.ts).
  */
 export const LocalGroupRecord = defineKind(
   "local-group",

@@ -43,7 +43,7 @@ const indexIdentities = (stored: ReturnType<typeof SourceTopicRecord.list>): Ide
 
 export const readIdentities = (records: ControlRecords): Identities => indexIdentities(SourceTopicRecord.list(records))
 
-/** Leaves out the deleted topics whose copies the flow has decided to keep (sync/deletions.ts). */
+/** Leaves out the deleted topics whose copies the flow has decided to keep (sync/configs/deletions.ts). */
 export const readUndecided = (records: ControlRecords): Identities =>
   indexIdentities(SourceTopicRecord.list(records).filter(([, { isKept }]) => isKept !== true))
 

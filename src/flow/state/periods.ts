@@ -1,8 +1,8 @@
 /**
  * When a flow ran with less than its full guarantee. Such a period can leave copies that the offset map lacks.
  *
- * - In a bypass period, a process runs without the ledger (start/bypass.ts).
- * - In an unordered period, it runs at-least-once in share mode (start/unorderedPeriods.ts).
+ * - In a bypass period, a process runs without the ledger (progress/start/bypass.ts).
+ * - In an unordered period, it runs at-least-once in share mode (progress/start/unorderedPeriods.ts).
  * - In an unmapped period, it runs without the offset map (offsets/unmappedPeriods.ts).
  */
 import { Schema } from "effect"

@@ -1,6 +1,6 @@
 /**
  * The replays of a flow, read from its control records. Pure. The command writes a ReplayRecord, or the flow does
- * (replay/orderReplays.ts). A process then starts the replay (service/startReplays.ts) and adds a ReplayStartRecord.
+ * (integrity/replay/orderReplays.ts). A process then starts the replay (service/startReplays.ts) and adds a ReplayStartRecord.
  */
 import { partitionIndexes, type SourcePartition } from "../../kafka/wire/partitionName.ts"
 import { between, intersect, type RangeSet, size, subtract, union } from "../../util/offsetRanges.ts"

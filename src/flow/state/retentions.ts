@@ -1,4 +1,4 @@
-/** A source topic's earlier retentions (differences/raises.ts). Each kind's comment begins with the parts of its key. */
+/** A source topic's earlier retentions (integrity/differences/raises.ts). Each kind's comment begins with the parts of its key. */
 import { Schema } from "effect"
 import { json, Offsets, Text, TwoParts } from "../control/fields.ts"
 import { type ControlRecord, type ControlRecords, defineKind, withTopic } from "../control/recordKind.ts"

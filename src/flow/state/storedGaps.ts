@@ -99,7 +99,7 @@ export const listStoredGaps = (records: ControlRecords): ReadonlyArray<StoredGap
 export const planRefutedGap = ({ partition, topic, topicId }: SourcePartition, kind: LossKind): ControlRecord =>
   SourceGapRecord.tombstone([topic, topicId, String(partition), kind])
 
-// The offsets from which a deletion is a gap (gaps/logStartCheck.ts).
+// The offsets from which a deletion is a gap (progress/gaps/logStartCheck.ts).
 
 /** By partition: the log start offset that the flow has accounted for. Undefined until it has checked the topic. */
 export const findLogStarts = (records: ControlRecords, { source, sourceId }: SourceRef) =>

@@ -97,7 +97,7 @@ export const TargetNamesRecord = defineKind(
 
 /**
  * [target topic]: the topic with this id may have the only copy of its records below `ends`. Those offsets were read after all of
- * the `causes` (differences/onlyCopies.ts).
+ * the `causes` (integrity/differences/onlyCopies.ts).
  */
 export const OnlyCopyRecord = defineKind(
   "only-copy",

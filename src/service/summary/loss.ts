@@ -24,7 +24,7 @@ import { listTopics } from "../../util/plural.ts"
 import { findDefinition } from "../../catalog/catalog.ts"
 import type { FindingDefinition } from "../../catalog/definition.ts"
 import { BLOCKED_TOPICS, TOPIC_REFRESH } from "../../topics/flowTopics.ts"
-import { REPAIR_TASK } from "../../repair/repairs.ts"
+import { REPAIR_TASK } from "../../progress/repair/repairs.ts"
 
 const NO_RECORDS = "no records"
 

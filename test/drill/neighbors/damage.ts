@@ -1,6 +1,6 @@
 /** Invariant 19. It compares a live topic with its last image in the brokers' own state, and reads no finding. */
-import { AclIndex } from "../../../src/acls/authorizer.ts"
-import { type Acl, describeAcl, LITERAL, TOPIC_RESOURCE } from "../../../src/acls/acl.ts"
+import { AclIndex } from "../../../src/sync/acls/authorizer.ts"
+import { type Acl, describeAcl, LITERAL, TOPIC_RESOURCE } from "../../../src/sync/acls/acl.ts"
 import { parseAcl } from "../../kit/embedded/acls.ts"
 import type { ClusterState, Topic } from "../../kit/embedded/model/state.ts"
 import { listValues } from "../oracle/violation.ts"

@@ -1,6 +1,6 @@
 /** The deployments that are no mistake: the operator's later files, to which `rollBack` returns, and another team's flow or group. */
 import { Effect } from "effect"
-import { DENY } from "../../../src/acls/acl.ts"
+import { DENY } from "../../../src/sync/acls/acl.ts"
 import { FILE } from "../setup.ts"
 import { type Application, listGrants, listMirrored, removeTopic } from "./applications.ts"
 import { acceptFile, changeFlow, excludeTopic, opposite, runInit, selectIntervals, toCluster } from "./files.ts"

@@ -1,6 +1,6 @@
 /** Heartbeats, checkpoints and offset syncs, read by the classes of MirrorMaker 2 that its users' programs are built on. */
 import { assert, describe, it } from "vitest"
-import { heartbeatRecord } from "../../../src/mirrormaker/formats.ts"
+import { heartbeatRecord } from "../../../src/sync/mirrormaker/formats.ts"
 import { createTopic } from "../../kit/admin.ts"
 import { readTopics } from "../../kit/auditor.ts"
 import { committedOffsets, commitOffsets } from "../../kit/groups.ts"

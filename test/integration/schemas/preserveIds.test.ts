@@ -13,7 +13,7 @@ import { makeWorkFolder } from "../../kit/paths.ts"
 import { errorReply, startRegistry } from "../../kit/registry.ts"
 import { sharedClusters, unique } from "../../kit/shared.ts"
 import { until } from "../../kit/until.ts"
-import { avro } from "../../modules/schemas/registries.ts"
+import { avro } from "../../modules/sync/schemas/registries.ts"
 
 const { source, target } = sharedClusters()
 const PRESERVE = { "schemas.mode": "preserve-ids", "schemas.sync.interval.seconds": 1 }

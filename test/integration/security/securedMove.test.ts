@@ -12,9 +12,9 @@ import {
   listOperations,
   TOPIC_RESOURCE,
   TRANSACTIONAL_ID_RESOURCE
-} from "../../../src/acls/acl.ts"
-import { fetchAcls } from "../../../src/acls/aclRequests.ts"
-import { AclIndex } from "../../../src/acls/authorizer.ts"
+} from "../../../src/sync/acls/acl.ts"
+import { fetchAcls } from "../../../src/sync/acls/aclRequests.ts"
+import { AclIndex } from "../../../src/sync/acls/authorizer.ts"
 import type { GrantsReport } from "../../../src/commands/check/printAcls.ts"
 import type { PromoteReport } from "../../../src/commands/promote/report.ts"
 import type { ReverseReport } from "../../../src/commands/reverse/report.ts"

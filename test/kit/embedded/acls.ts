@@ -11,9 +11,9 @@ import {
   toOperation,
   TOPIC_RESOURCE,
   TRANSACTIONAL_ID_RESOURCE
-} from "../../../src/acls/acl.ts"
-import { AclIndex } from "../../../src/acls/authorizer.ts"
-import type { ClientQuota } from "../../../src/acls/logins.ts"
+} from "../../../src/sync/acls/acl.ts"
+import { AclIndex } from "../../../src/sync/acls/authorizer.ts"
+import type { ClientQuota } from "../../../src/sync/acls/logins.ts"
 import { createAcls } from "../../../src/kafka/wire/messages/createAcls.ts"
 import { deleteAcls } from "../../../src/kafka/wire/messages/deleteAcls.ts"
 import { describeAcls } from "../../../src/kafka/wire/messages/describeAcls.ts"

@@ -1,6 +1,6 @@
 /** Makes an embedded cluster hide the topics, groups and log sizes that its ACLs DENY to User:ANONYMOUS, which is a mirror without a login. */
-import { CLUSTER_RESOURCE, DESCRIBE, GROUP_RESOURCE, isDeny, TOPIC_RESOURCE } from "../../../src/acls/acl.ts"
-import { AclIndex } from "../../../src/acls/authorizer.ts"
+import { CLUSTER_RESOURCE, DESCRIBE, GROUP_RESOURCE, isDeny, TOPIC_RESOURCE } from "../../../src/sync/acls/acl.ts"
+import { AclIndex } from "../../../src/sync/acls/authorizer.ts"
 import { describeGroups } from "../../../src/kafka/wire/messages/describeGroups.ts"
 import { describeLogDirs } from "../../../src/kafka/wire/messages/describeLogDirs.ts"
 import { offsetFetch } from "../../../src/kafka/wire/messages/offsetFetch.ts"

@@ -3,7 +3,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { stringify } from "yaml"
 import { parseConfig } from "../../../src/config/load.ts"
-import { toNamePatterns } from "../../../src/acls/namePatterns.ts"
+import { toNamePatterns } from "../../../src/sync/acls/namePatterns.ts"
 import { type GrantsReport, planGrants, renderGrants } from "../../../src/commands/check/printAcls.ts"
 
 const login = (user: string) => ({

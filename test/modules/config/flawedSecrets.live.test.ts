@@ -5,12 +5,12 @@ import { rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { onTestFinished } from "vitest"
 import { parseSasl } from "../../../src/kafka/wire/security/saslSettings.ts"
-import { openRegistry } from "../../../src/schemas/open.ts"
+import { openRegistry } from "../../../src/sync/schemas/open.ts"
 import { makeAuthority, toPkcs12 } from "../../kit/certificates.ts"
 import { CLUSTERS, loadFlow, type Plain } from "../../kit/configFile.ts"
 import { makeWorkFolder } from "../../kit/paths.ts"
 import { errorReply } from "../../kit/registry.ts"
-import { scopedRegistry } from "../schemas/registries.ts"
+import { scopedRegistry } from "../sync/schemas/registries.ts"
 
 const writeSecret = (content: string) => {
   const folder = makeWorkFolder("secret")

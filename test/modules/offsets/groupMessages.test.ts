@@ -1,7 +1,7 @@
 /** The messages about groups in the log and in /status. */
 import { assert, describe, it } from "@effect/vitest"
-import type { GroupOffset } from "../../../src/sync/groupOffset.ts"
-import { describeGroupStates } from "../../../src/sync/groupMessages.ts"
+import type { GroupOffset } from "../../../src/sync/groups/groupOffset.ts"
+import { describeGroupStates } from "../../../src/sync/groups/groupMessages.ts"
 
 const row = (state: GroupOffset["state"], partition = 0): GroupOffset => ({
   group: "app",

@@ -7,7 +7,7 @@ import { SHARE_MERGE_RECORDS, SHARE_TRANSACTION_RECORDS } from "../../../src/mir
 import { PauseRecord } from "../../../src/flow/state/commandRecords.ts"
 import { readCommands } from "../../../src/flow/state/flowCommands.ts"
 import { RepairToken } from "../../../src/mirror/sources/fetchHole.ts"
-import { ShareReaders } from "../../../src/sync/shareReaders.ts"
+import { ShareReaders } from "../../../src/sync/groups/shareReaders.ts"
 import { LIMITS, member } from "../../kit/shareMember.ts"
 import { delivery, rec, storedBatch } from "../mirror/batches.ts"
 import { makeRecoveryWorld, type World } from "../commands/lifecycle/recoveryWorld.ts"

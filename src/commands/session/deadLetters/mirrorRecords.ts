@@ -12,13 +12,13 @@ import { isTopicId } from "../../../kafka/wire/topicId.ts"
 import { between, contains, overlaps, type RangeSet, subtract } from "../../../util/offsetRanges.ts"
 import { openCommandChain } from "../../../mirror/transforms/build.ts"
 import { EMPTY_CHAIN } from "../../../mirror/transforms/chain.ts"
-import type { DeadLetteredOffsets } from "../../../progress/deadLetteredOffsets.ts"
+import type { DeadLetteredOffsets } from "../../../progress/lag/deadLetteredOffsets.ts"
 import { needsProvenance, withProvenance } from "../../../topics/provenance.ts"
 import { nameBeforeRouting } from "../../../mirror/transforms/routed.ts"
 import { readTopicMapping } from "../../../topics/readMapping.ts"
 import { readCommands } from "../../../flow/state/flowCommands.ts"
 import { SHARE_MERGE_RECORDS } from "../../../mirror/shareLimits.ts"
-import { ShareReaders } from "../../../sync/shareReaders.ts"
+import { ShareReaders } from "../../../sync/groups/shareReaders.ts"
 import type { CommandFailure } from "../errors.ts"
 import { type DeadLetterReplay, inspectTarget } from "./refusals.ts"
 import { type LateCopy, openWriter } from "./writer.ts"
@@ -93,7 +93,7 @@ const openSteps = Effect.fnUntraced(function*(replay: DeadLetterReplay) {
     : chain ?? EMPTY_CHAIN
   if (flow.schemas === null) return () => Effect.succeed(steps)
   const { topics } = yield* readTopicMapping(config, flow, clusters)
-  const { openCommandTranslator } = yield* Effect.promise(() => import("../../../schemas/commandTranslator.ts"))
+  const { openCommandTranslator } = yield* Effect.promise(() => import("../../../sync/schemas/commandTranslator.ts"))
   const translate = yield* openCommandTranslator(config, flow, { clusters, topics: () => topics }, source)
   return (records: ReadonlyArray<Rec>) => translate?.(steps, records) ?? Effect.succeed(steps)
 })

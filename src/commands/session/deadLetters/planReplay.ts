@@ -25,7 +25,7 @@ import {
   type DeadLetteredOffsets,
   findCopied,
   findDeadLetterStart
-} from "../../../progress/deadLetteredOffsets.ts"
+} from "../../../progress/lag/deadLetteredOffsets.ts"
 import type { MirroredTopic } from "../../../topics/selectTopics.ts"
 import { replacedBelow } from "../../../flow/state/routes.ts"
 import type { SendContext } from "../context.ts"

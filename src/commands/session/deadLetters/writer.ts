@@ -25,7 +25,7 @@ import type { Output } from "../../../mirror/copy/copyUnit.ts"
 import type { MirrorRecord } from "../../../mirror/transforms/transform.ts"
 import { CommandError, makeRandomId } from "../../../flow/commands/sender.ts"
 import { makeAdvisedError } from "../../../flow/findings/remedy.ts"
-import { type DeadLetteredOffsets, toDeadLetterSlot } from "../../../progress/deadLetteredOffsets.ts"
+import { type DeadLetteredOffsets, toDeadLetterSlot } from "../../../progress/lag/deadLetteredOffsets.ts"
 import { fence, listProducers } from "../send/fence.ts"
 import { type DeadLetterReplay, findStateObstacle } from "./refusals.ts"
 

@@ -8,18 +8,18 @@ import { type OnRecords, readRange } from "../../../kafka/group/fetch/rangeReade
 import { listCuts } from "../../../flow/state/cuts.ts"
 import { findOpenings } from "../../../flow/state/directions.ts"
 import type { ControlRecords } from "../../../flow/control/recordKind.ts"
-import { needsKeyComparison, reportDeletedKeys } from "../../../failover/keyFindings.ts"
+import { needsKeyComparison, reportDeletedKeys } from "../../../checks/failover/keyFindings.ts"
 import { aboutTopic, makeFinding } from "../../../flow/findings/finding.ts"
 import { findWriter, readOppositeRecords, readOtherFlows } from "../../../topics/otherFlows.ts"
-import { type CompactedTopic, type KeyedFlow, readCompactedTopics } from "../../../sync/tombstones.ts"
+import { type CompactedTopic, type KeyedFlow, readCompactedTopics } from "../../../sync/configs/tombstones.ts"
 import type { MirroredTopic } from "../../../topics/selectTopics.ts"
 import type { Rec } from "../../../kafka/wire/batch/records.ts"
 import type { Cluster } from "../../../kafka/wire/cluster.ts"
 import { partitionIndexes } from "../../../kafka/wire/partitionName.ts"
 import { CommandError } from "../../../flow/commands/sender.ts"
 import { knownOr, type Observed, requireKnown, toKnown } from "../../../flow/findings/observed.ts"
-import { listUsedTopics, type TopicSnapshot } from "../../../failover/snapshot.ts"
-import { isComparable } from "../../../failover/topicInventory.ts"
+import { listUsedTopics, type TopicSnapshot } from "../../../checks/failover/snapshot.ts"
+import { isComparable } from "../../../checks/failover/topicInventory.ts"
 import type { ReadContext } from "../context.ts"
 import { digestKey, type KeyTable, MAX_KEYS, NO_ROW, sliceKeys } from "../../../util/keyTable.ts"
 import type { WireError } from "../../../kafka/wire/errors.ts"
@@ -160,7 +160,7 @@ const readWholeLog = Effect.fnUntraced(
 /** With translate-ids, a key has other bytes on the target. `mapIds` gives it the source's. */
 const openKeyMapping = Effect.fnUntraced(function*({ config, flow }: KeyedFlow, topic: MirroredTopic) {
   if (flow.schemas?.mode !== "translate-ids") return null
-  const { openSchemaCheck } = yield* Effect.promise(() => import("../../../schemas/idCheck.ts"))
+  const { openSchemaCheck } = yield* Effect.promise(() => import("../../../sync/schemas/idCheck.ts"))
   const topics = [topic]
   return yield* openSchemaCheck(config, oppositeOf(flow), { topics: () => topics })
 })

@@ -1,8 +1,8 @@
 /** A compacted copy that has records from below its source's log start may have keys that the source no longer has. */
 import { Effect } from "effect"
 import type { ControlRecord, ControlRecords } from "../../../flow/control/recordKind.ts"
-import { needsKeyComparison } from "../../../failover/keyFindings.ts"
-import { hasComparedStarts, type KeyedFlow, readCompactedTopics } from "../../../sync/tombstones.ts"
+import { needsKeyComparison } from "../../../checks/failover/keyFindings.ts"
+import { hasComparedStarts, type KeyedFlow, readCompactedTopics } from "../../../sync/configs/tombstones.ts"
 import type { MirroredTopic } from "../../../topics/selectTopics.ts"
 import { compareKeys, readKeyContext } from "./compareKeys.ts"
 import { planTombstoneCheck } from "../../../flow/state/comparisons.ts"

@@ -5,7 +5,7 @@ import { transactionalIdOf } from "../../../txn/ledger/knownTransactions.ts"
 import type { WireError } from "../../../kafka/wire/errors.ts"
 import { describePrincipal, UNNAMED_PRINCIPAL } from "../../../kafka/wire/security/principal.ts"
 import type { CheckContext } from "./checkContext.ts"
-import { groupFilter, listSourceGroups } from "../../../sync/selectGroups.ts"
+import { groupFilter, listSourceGroups } from "../../../sync/groups/selectGroups.ts"
 import {
   type AclSubject,
   type MissingAcl,
@@ -16,7 +16,7 @@ import {
   missingToCreate,
   missingToProduce,
   type RequiredAcl
-} from "../../../acls/missingAcls.ts"
+} from "../../../sync/acls/missingAcls.ts"
 import {
   type Acl,
   CLUSTER_RESOURCE,
@@ -26,16 +26,16 @@ import {
   toOperation,
   TOPIC_RESOURCE,
   TRANSACTIONAL_ID_RESOURCE
-} from "../../../acls/acl.ts"
-import { makeAclCommands } from "../../../acls/aclCommands.ts"
-import { fetchAcls } from "../../../acls/aclRequests.ts"
-import { indexMirrorAcls, listDeniesOf } from "../../../acls/mirrorDenials.ts"
-import { listGrantedMirrors } from "../../../acls/resources.ts"
+} from "../../../sync/acls/acl.ts"
+import { makeAclCommands } from "../../../sync/acls/aclCommands.ts"
+import { fetchAcls } from "../../../sync/acls/aclRequests.ts"
+import { indexMirrorAcls, listDeniesOf } from "../../../sync/acls/mirrorDenials.ts"
+import { listGrantedMirrors } from "../../../sync/acls/resources.ts"
 import type { ResolvedConfig } from "../../../config/types.ts"
 import { toClusterAddress } from "../../../flow/findings/adminCommand.ts"
 import type { Cluster } from "../../../kafka/wire/cluster.ts"
 import { orIfDenied } from "../../../kafka/wire/denied.ts"
-import { ownGroups } from "../../../sync/internalGroups.ts"
+import { ownGroups } from "../../../sync/groups/internalGroups.ts"
 import {
   type FlowClient,
   listRequirements,

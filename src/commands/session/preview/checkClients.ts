@@ -2,10 +2,10 @@
 import { Effect } from "effect"
 import { isAccepted } from "../../../config/acceptedFindings.ts"
 import type { ResolvedFlow } from "../../../config/types.ts"
-import { findMishandling, readGroupClients } from "../../../failover/markerClients.ts"
+import { findMishandling, readGroupClients } from "../../../checks/failover/markerClients.ts"
 import type { ControlRecords } from "../../../flow/control/recordKind.ts"
 import type { Cluster } from "../../../kafka/wire/cluster.ts"
-import { groupFilter, listConsumingGroups } from "../../../sync/selectGroups.ts"
+import { groupFilter, listConsumingGroups } from "../../../sync/groups/selectGroups.ts"
 
 /** `hasUnknown`: the client ids do not show the library of every application that will read the copies. */
 export const checkMarkerClients = Effect.fnUntraced(

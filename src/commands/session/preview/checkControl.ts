@@ -1,12 +1,12 @@
 /** Dry-runs a flow's control tasks for `check`: the ACLs they lack, and the topic configs and ACLs they would change on the target. */
 import { Effect } from "effect"
-import { needsAclSync, previewAclSync } from "../../../acls/aclSync.ts"
+import { needsAclSync, previewAclSync } from "../../../sync/acls/aclSync.ts"
 import { isDenied } from "../../../kafka/wire/denied.ts"
 import { findMissingAcls } from "./checkAcls.ts"
 import type { CheckContext } from "./checkContext.ts"
 import { describeConfigChange, makeConfigRules } from "../../../topics/configs.ts"
-import { readConfigHistories } from "../../../sync/configHistory.ts"
-import { planConfigs } from "../../../sync/configPlan.ts"
+import { readConfigHistories } from "../../../sync/configs/configHistory.ts"
+import { planConfigs } from "../../../sync/configs/configPlan.ts"
 import { findManagedTargets } from "../../../topics/managedTargets.ts"
 import { findMergedTargets } from "../../../topics/mergedTargets.ts"
 

@@ -2,7 +2,7 @@
 import { Effect } from "effect"
 import { whyIrreversible } from "../../../config/reverseFlow.ts"
 import type { ResolvedFlow } from "../../../config/types.ts"
-import { FAILBACK_GUIDE } from "../../../failover/reversibility.ts"
+import { FAILBACK_GUIDE } from "../../../checks/failover/reversibility.ts"
 import type { FlowClusters } from "../../../flow/connect.ts"
 import { aboutFlow, type Finding, makeFinding } from "../../../flow/findings/finding.ts"
 import { COORDINATORS, DEFAULT_REPLICAS } from "../../../kafka/admin/coordinatorFaults.ts"

@@ -9,29 +9,29 @@ import {
 import { startOf } from "../../../config/flowStart.ts"
 import { offsetModeOf } from "../../../config/offsetMode.ts"
 import { readCommands } from "../../../flow/state/flowCommands.ts"
-import { readMirroredOffsets } from "../../../guards/mirroredOffsets.ts"
+import { readMirroredOffsets } from "../../../checks/guards/mirroredOffsets.ts"
 import type { ConnectedFlow } from "../../../topics/connectedFlow.ts"
 import type { MirroredTopic } from "../../../topics/selectTopics.ts"
 import { listTopics } from "../../../util/plural.ts"
 import { partitionName, partitionNameOf } from "../../../kafka/wire/partitionName.ts"
-import { MARKER_RISK } from "../../../failover/markerClients.ts"
+import { MARKER_RISK } from "../../../checks/failover/markerClients.ts"
 import { checkMarkerClients } from "./checkClients.ts"
 import { describeIsolation } from "./isolation.ts"
 import { aboutFlow, aboutTopic, type Finding, makeFinding, makeFindings } from "../../../flow/findings/finding.ts"
 import { describeTopicConfigs } from "../../../kafka/admin/describeConfigs.ts"
 import { fetchPartition } from "../../../kafka/group/fetch/fetchPartition.ts"
-import { readExpirationMs } from "../../../equal/append.ts"
-import { findObstacle } from "../../../equal/gaps.ts"
+import { readExpirationMs } from "../../../integrity/equal/append.ts"
+import { findObstacle } from "../../../integrity/equal/gaps.ts"
 import {
   adviseOnOldRecords,
   describeOldRecords,
   describeOvertaken,
   describeTruncatedSource,
   findStartProblem
-} from "../../../equal/messages.ts"
-import { listCompacted } from "../../../equal/ownedPartitions.ts"
-import { estimatePadding } from "../../../equal/padding.ts"
-import { isUnbegun, listPartitions, readTargetLogs } from "../../../equal/targetLogs.ts"
+} from "../../../integrity/equal/messages.ts"
+import { listCompacted } from "../../../integrity/equal/ownedPartitions.ts"
+import { estimatePadding } from "../../../integrity/equal/padding.ts"
+import { isUnbegun, listPartitions, readTargetLogs } from "../../../integrity/equal/targetLogs.ts"
 import { deliveredBatches } from "../../../mirror/sources/delivery.ts"
 import { predictTargetConfigs } from "../../../topics/predictConfigs.ts"
 import { formatBytes } from "../../../util/byteSize.ts"

@@ -1,6 +1,6 @@
 /** Finds the topics that a flow would not create, because it could not close them on a target that is open by default. */
 import { Effect } from "effect"
-import { previewProtection } from "../../../acls/protectTopics.ts"
+import { previewProtection } from "../../../sync/acls/protectTopics.ts"
 import { aboutFlow, makeFindings } from "../../../flow/findings/finding.ts"
 import { orIfDenied } from "../../../kafka/wire/denied.ts"
 import { listOtherRoutes } from "../../../mirror/transforms/routed.ts"

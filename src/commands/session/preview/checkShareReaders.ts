@@ -5,7 +5,7 @@ import { readCommands } from "../../../flow/state/flowCommands.ts"
 import { readGroupProgress } from "../../../kafka/admin/groupProgress.ts"
 import { listReachableLastStableOffsets, listReachableStartOffsets } from "../../../kafka/admin/listOffsets.ts"
 import { partitionNameOf } from "../../../kafka/wire/partitionName.ts"
-import { ShareReaders } from "../../../sync/shareReaders.ts"
+import { ShareReaders } from "../../../sync/groups/shareReaders.ts"
 import type { ConnectedFlow } from "../../../topics/connectedFlow.ts"
 import { listSourcePartitions, type MirroredTopic } from "../../../topics/selectTopics.ts"
 

@@ -1,7 +1,7 @@
 /** A dry run changes nothing, so it asks the target whether the mirror may store a promotion and remove the write blocks. */
 import { Effect } from "effect"
-import { mayAlterAcls } from "../../../acls/aclRequests.ts"
-import { listBlocks } from "../../../acls/writeBlocks.ts"
+import { mayAlterAcls } from "../../../sync/acls/aclRequests.ts"
+import { listBlocks } from "../../../sync/acls/writeBlocks.ts"
 import { controlTopicName } from "../../../flow/control/controlLog.ts"
 import { aboutFlow, makeFinding } from "../../../flow/findings/finding.ts"
 import { findUnwritableTopics } from "../../../kafka/admin/authorizedOperations.ts"

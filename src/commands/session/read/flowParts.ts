@@ -1,8 +1,8 @@
 /** Reads single parts of a flow's state, for a command that polls them or needs no whole snapshot. */
 import { Effect } from "effect"
-import { listApplicationGroups } from "../../../failover/groupInventory.ts"
+import { listApplicationGroups } from "../../../checks/failover/groupInventory.ts"
 import { readFlowLedger } from "../../../txn/ledger/readLedger.ts"
-import type { CopierOptions } from "../../../schemas/open.ts"
+import type { CopierOptions } from "../../../sync/schemas/open.ts"
 import { chooseGuarantee, noopHooks } from "../../../service/bindings.ts"
 import { findHeartbeatTopics } from "../../../topics/heartbeatContents.ts"
 import { readTopicMapping } from "../../../topics/readMapping.ts"
@@ -30,7 +30,7 @@ export const readGroups = Effect.fnUntraced(function*(
   return yield* listApplicationGroups(reader, side === "target" ? target : (yield* clusters).source, skipsUnreadable)
 })
 
-const loadIdCheck = Effect.promise(() => import("../../../schemas/idCheck.ts"))
+const loadIdCheck = Effect.promise(() => import("../../../sync/schemas/idCheck.ts"))
 
 /** Checks and maps the schema ids of records. */
 export const openSchemaCheck = ({ config, flow }: FlowSession, options: CopierOptions) =>

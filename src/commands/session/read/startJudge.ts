@@ -1,13 +1,13 @@
-/** Lets a command judge the starts of a flow's logs as the service does (src/differences), but one partition at a time. */
+/** Lets a command judge the starts of a flow's logs as the service does (src/integrity/differences), but one partition at a time. */
 import { Effect } from "effect"
 import type { ResolvedFlow } from "../../../config/types.ts"
 import type { FlowClusters } from "../../../flow/connect.ts"
 import type { ControlRecords } from "../../../flow/control/recordKind.ts"
 import type { WireError } from "../../../kafka/wire/errors.ts"
 import { partitionIndexes, partitionNameOf, type TopicPartition } from "../../../kafka/wire/partitionName.ts"
-import { judgeDifference, type Judgment } from "../../../differences/judge.ts"
-import { judgePairs, type MeasuredPair } from "../../../differences/observe.ts"
-import { readCopySizes, requestCopySizes } from "../../../differences/sizes.ts"
+import { judgeDifference, type Judgment } from "../../../integrity/differences/judge.ts"
+import { judgePairs, type MeasuredPair } from "../../../integrity/differences/observe.ts"
+import { readCopySizes, requestCopySizes } from "../../../integrity/differences/sizes.ts"
 import type { MirroredTopic } from "../../../topics/selectTopics.ts"
 
 export type JudgePair = (pair: MeasuredPair) => Effect.Effect<Judgment, WireError>

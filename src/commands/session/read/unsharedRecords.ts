@@ -1,6 +1,6 @@
 /**
  * Determines, when a topic is reversed, which records only one of the two clusters has. After an ordinary failover there are none.
- * The config sync shortens no retention on the standby while that has such records (sync/configHistory.ts). Changes nothing.
+ * The config sync shortens no retention on the standby while that has such records (sync/configs/configHistory.ts). Changes nothing.
  */
 import { Effect } from "effect"
 import type { ResolvedFlow } from "../../../config/types.ts"
@@ -15,7 +15,7 @@ import {
   partitionNameOf,
   type TopicPartition
 } from "../../../kafka/wire/partitionName.ts"
-import { readRetentions, UNLIMITED } from "../../../differences/retention.ts"
+import { readRetentions, UNLIMITED } from "../../../integrity/differences/retention.ts"
 import { replacedBelow } from "../../../flow/state/routes.ts"
 import { between, firstUncovered } from "../../../util/offsetRanges.ts"
 import type { CutTopic, ReversalInventory } from "./reversalInventory.ts"

@@ -8,14 +8,14 @@ import {
   type ListedGroup,
   makeExclusion,
   readGroupInventory
-} from "../../../failover/groupInventory.ts"
-import { assessOriginMove } from "../../../failover/originFindings.ts"
-import { commitOriginMoves, planOriginMove } from "../../../failover/originMoves.ts"
-import { listMovingOffsets, type TopicSnapshot } from "../../../failover/snapshot.ts"
-import { isPromoted } from "../../../failover/topicInventory.ts"
-import type { GroupPassRequest } from "../../../sync/groupPass.ts"
-import { listOppositeFlows, readKeptOffsets } from "../../../sync/originOffsets.ts"
-import { ignoresRenewal, needsRenewal, renewGroups } from "../../../sync/offsetRenewal.ts"
+} from "../../../checks/failover/groupInventory.ts"
+import { assessOriginMove } from "../../../checks/failover/originFindings.ts"
+import { commitOriginMoves, planOriginMove } from "../../../checks/failover/originMoves.ts"
+import { listMovingOffsets, type TopicSnapshot } from "../../../checks/failover/snapshot.ts"
+import { isPromoted } from "../../../checks/failover/topicInventory.ts"
+import type { GroupPassRequest } from "../../../sync/groups/groupPass.ts"
+import { listOppositeFlows, readKeptOffsets } from "../../../sync/groups/originOffsets.ts"
+import { ignoresRenewal, needsRenewal, renewGroups } from "../../../sync/groups/offsetRenewal.ts"
 import type { DryRunOption, SendContext } from "../context.ts"
 import { readMovedGroups } from "../../../flow/state/flowCommands.ts"
 

@@ -1,14 +1,14 @@
 /** Copies the last schemas of the promoted topics, and hands their subjects over to the target's producers. */
 import { Effect } from "effect"
 import { permits } from "../../../flow/state/topicStates.ts"
-import { isComparable, toNames } from "../../../failover/topicInventory.ts"
+import { isComparable, toNames } from "../../../checks/failover/topicInventory.ts"
 import { requireKnown } from "../../../flow/findings/observed.ts"
 import { CommandError } from "../../../flow/commands/sender.ts"
-import type { TopicSnapshot } from "../../../failover/snapshot.ts"
+import type { TopicSnapshot } from "../../../checks/failover/snapshot.ts"
 import type { SendContext } from "../context.ts"
 import { toFailures } from "../errors.ts"
 
-const loadSteps = Effect.promise(() => import("../../../schemas/failover.ts"))
+const loadSteps = Effect.promise(() => import("../../../sync/schemas/failover.ts"))
 
 /** Fails if a schema cannot be copied, because the flow could not be drained then. */
 export const copySchemas = Effect.fnUntraced(

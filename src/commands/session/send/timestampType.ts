@@ -4,8 +4,8 @@
  * sets the config a second time. `resume` and `reverse` set CreateTime before a flow mirrors to a topic again.
  */
 import { Effect, Schema } from "effect"
-import type { TopicSnapshot } from "../../../failover/snapshot.ts"
-import { type FlowTopic, isPromoted, toNames, type TopicInventory } from "../../../failover/topicInventory.ts"
+import type { TopicSnapshot } from "../../../checks/failover/snapshot.ts"
+import { type FlowTopic, isPromoted, toNames, type TopicInventory } from "../../../checks/failover/topicInventory.ts"
 import { makeAdminCommand, toClusterAddress } from "../../../flow/findings/adminCommand.ts"
 import { readCommands } from "../../../flow/state/flowCommands.ts"
 import { CommandError } from "../../../flow/commands/sender.ts"

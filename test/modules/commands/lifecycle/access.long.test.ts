@@ -2,7 +2,7 @@
 import { assert, describe } from "@effect/vitest"
 import { Deferred, Effect, Fiber, Logger } from "effect"
 import type { OnProgress } from "../../../../src/commands/progress.ts"
-import { aclKey } from "../../../../src/acls/acl.ts"
+import { aclKey } from "../../../../src/sync/acls/acl.ts"
 import { setPaused } from "../../../../src/commands/operate/pause.ts"
 import { promoteService } from "../../../../src/commands/promote/promote.ts"
 import { reverseService } from "../../../../src/commands/reverse/reverse.ts"
@@ -11,7 +11,7 @@ import { createTopics } from "../../../../src/kafka/wire/messages/createTopics.t
 import { describeCluster } from "../../../../src/kafka/wire/messages/describeCluster.ts"
 import { editResponses } from "../../../kit/embedded/intercept.ts"
 import { parseAcl } from "../../../kit/embedded/acls.ts"
-import { makeAccessWorld, runAclCommand } from "../../acls/accessWorld.ts"
+import { makeAccessWorld, runAclCommand } from "../../sync/acls/accessWorld.ts"
 import { assertStoppedBy, runRemedy } from "./commandLine.ts"
 import { itVirtual } from "../../../kit/virtualTime.ts"
 

@@ -8,7 +8,7 @@ import {
   findUnrecoverable,
   prepareHistories,
   readUnrecoverable
-} from "../../../../src/failover/debeziumRecovery.ts"
+} from "../../../../src/checks/failover/debeziumRecovery.ts"
 import { initFile } from "../../cli/initFile.ts"
 import { runCommand } from "../../cli/runCommand.ts"
 import { makeEmbedded } from "../../../kit/embedded/embedded.ts"

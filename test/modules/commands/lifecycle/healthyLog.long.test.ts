@@ -4,7 +4,7 @@ import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { provideTransforms } from "../../../../src/index.ts"
 import { listStoredGaps, planGap } from "../../../../src/flow/state/storedGaps.ts"
-import { type LostOffsets, SourceEpochRecord } from "../../../../src/truncation/knownLogs.ts"
+import { type LostOffsets, SourceEpochRecord } from "../../../../src/integrity/truncation/knownLogs.ts"
 import type { World } from "./recoveryWorld.ts"
 import { electUncleanly, inWorld, listReports, openControlLog, readCopy } from "./truncationWorld.ts"
 

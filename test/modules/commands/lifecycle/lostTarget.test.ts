@@ -3,7 +3,7 @@ import { inVirtualTime } from "../../../kit/virtualTime.ts"
 import { Effect } from "effect"
 import { assert, describe, it } from "vitest"
 import { installAcls } from "../../../kit/embedded/acls.ts"
-import { runAclCommand } from "../../acls/accessWorld.ts"
+import { runAclCommand } from "../../sync/acls/accessWorld.ts"
 import { makeRecoveryWorld } from "./recoveryWorld.ts"
 
 const WRITES = "shop WRITE topic orders"

@@ -2,7 +2,7 @@
 import { inVirtualTime } from "../../../kit/virtualTime.ts"
 import { assert, it } from "@effect/vitest"
 import { Clock, Effect } from "effect"
-import { renewGroups } from "../../../../src/sync/offsetRenewal.ts"
+import { renewGroups } from "../../../../src/sync/groups/offsetRenewal.ts"
 import { listCodes, makeRecoveryWorld } from "./recoveryWorld.ts"
 
 const RETENTION_MS = 180_000

@@ -6,7 +6,7 @@ import { listOffsets } from "../../../../src/kafka/wire/messages/listOffsets.ts"
 import { offsetCommit } from "../../../../src/kafka/wire/messages/offsetCommit.ts"
 import * as codes from "../../../../src/kafka/wire/protocol/errorCodes.ts"
 import { makeRecoveryWorld, watchVerdict } from "./recoveryWorld.ts"
-import { findStalls } from "../../../../src/failover/readiness/serviceFindings.ts"
+import { findStalls } from "../../../../src/checks/failover/readiness/serviceFindings.ts"
 import { makeFlowState } from "../../flow/status/flowStates.ts"
 import { rejectWrites } from "../../../kit/embedded/rejectWrites.ts"
 

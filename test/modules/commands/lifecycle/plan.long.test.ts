@@ -1,8 +1,8 @@
 /** `plan` leads through a move, and every command that it prints succeeds. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { ALL, ALLOW, DENY, PREFIXED, READ, toLiteral, TOPIC_RESOURCE, WRITE } from "../../../../src/acls/acl.ts"
-import { AclIndex } from "../../../../src/acls/authorizer.ts"
+import { ALL, ALLOW, DENY, PREFIXED, READ, toLiteral, TOPIC_RESOURCE, WRITE } from "../../../../src/sync/acls/acl.ts"
+import { AclIndex } from "../../../../src/sync/acls/authorizer.ts"
 import { listWritingPrincipals } from "../../../../src/commands/plan/plan.ts"
 import type { PlanReport, PlanStep } from "../../../../src/commands/plan/report.ts"
 import { hasRead } from "../../service/worldGroups.ts"

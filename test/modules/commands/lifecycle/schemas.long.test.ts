@@ -5,7 +5,7 @@ import { checkService } from "../../../../src/commands/check/check.ts"
 import { promoteService } from "../../../../src/commands/promote/promote.ts"
 import { reverseService } from "../../../../src/commands/reverse/reverse.ts"
 import { decodeRecords } from "../../../../src/kafka/wire/batch/records.ts"
-import { framed, makeWorld, schema } from "../../schemas/world.ts"
+import { framed, makeWorld, schema } from "../../sync/schemas/world.ts"
 
 const ALL = { flow: null, topics: null, dryRun: false }
 const TRANSLATED = { "schemas.mode": "translate-ids" }

@@ -3,7 +3,7 @@ import { itVirtual } from "../../../kit/virtualTime.ts"
 import { assert } from "@effect/vitest"
 import { Effect, Option, Tracer } from "effect"
 import { inspect } from "node:util"
-import { makeGuards } from "../../../../src/guards/guards.ts"
+import { makeGuards } from "../../../../src/checks/guards/guards.ts"
 import * as library from "../../../../src/index.ts"
 import { makeRecoveryWorld } from "./recoveryWorld.ts"
 

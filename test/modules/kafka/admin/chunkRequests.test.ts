@@ -1,7 +1,7 @@
 /** Brokers and proxies that take only a few items in one admin request. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { changeAcls } from "../../../../src/acls/aclRequests.ts"
+import { changeAcls } from "../../../../src/sync/acls/aclRequests.ts"
 import { alterTopicConfigs } from "../../../../src/kafka/admin/alterConfigs.ts"
 import { requestInParts } from "../../../../src/kafka/admin/chunkRequests.ts"
 import { ensureTopics } from "../../../../src/kafka/admin/createTopics.ts"

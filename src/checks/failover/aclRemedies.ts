@@ -1,0 +1,46 @@
+/** The remedies of findings about ACLs. Pure. */
+import type { Acl, ResourcePattern } from "../../sync/acls/acl.ts"
+import { makeAclCommands } from "../../sync/acls/aclCommands.ts"
+import { makeMirrorAcls, UNKNOWN_PRINCIPAL } from "../../sync/acls/openTarget.ts"
+import { type FlowSide, getPrincipalMapping, listMirrorPrincipals } from "../../sync/acls/principals.ts"
+import { NEXT_STEP, type Remedy } from "../../flow/findings/finding.ts"
+import type { AccessSnapshot } from "./access.ts"
+import { toClusterAddress } from "../../flow/findings/adminCommand.ts"
+import { inOrder } from "../../flow/findings/remedy.ts"
+
+export type RemedyContext = Pick<AccessSnapshot, "config" | "flow">
+
+export const REMOVE_DENY = "No ALLOW overrides a DENY. To remove it"
+
+export const byPrincipal = <A extends { readonly acl: Acl }>(
+  items: ReadonlyArray<A>
+) => [...Map.groupBy(items, ({ acl }) => acl.principal)]
+
+export const toCommands = (
+  { config, flow }: RemedyContext,
+  side: FlowSide,
+  action: "add" | "remove",
+  acls: ReadonlyArray<Acl>
+) => {
+  const toSource = new Map(side === "source" ? [...getPrincipalMapping(flow)].map(([from, to]) => [to, from]) : [])
+  const named = acls.map((acl) => ({ ...acl, principal: toSource.get(acl.principal) ?? acl.principal }))
+  return makeAclCommands(toClusterAddress(config, flow[side]), action, named)
+}
+
+/** One remedy that takes several commands. */
+export const toSteps = (text: string, commands: ReturnType<typeof toCommands>): ReadonlyArray<Remedy> =>
+  inOrder(...commands.map((command, n) => ({ text: n === 0 ? text : NEXT_STEP, command })))
+
+/** The commands that give open resources of the target their first ACL, which must be the mirror's own, and then `rest`. */
+export const toClosingSteps = (
+  context: RemedyContext,
+  text: string,
+  open: ReadonlyArray<ResourcePattern>,
+  rest: ReturnType<typeof toCommands> = []
+): ReadonlyArray<Remedy> => {
+  if (open.length === 0) return toSteps(text, rest)
+  const mirror = listMirrorPrincipals(context.config, context.flow, "target")
+  const first = toCommands(context, "target", "add", makeMirrorAcls(mirror ?? [UNKNOWN_PRINCIPAL], open))
+  const naming = mirror === null ? `, with the mirror's principal for ${UNKNOWN_PRINCIPAL}` : ""
+  return toSteps(`${text}, and lock out every principal that has no ACL there${naming}`, [...first, ...rest])
+}

@@ -1,0 +1,73 @@
+/** Names the compacted topics whose deleted keys may come back at a failover. Pure. */
+import type { ResolvedFlow } from "../../config/types.ts"
+import { pluralize } from "../../util/plural.ts"
+import { makeCommand } from "../../flow/findings/commandText.ts"
+import { aboutTopic, type Finding, makeFinding } from "../../flow/findings/finding.ts"
+import { knownOr } from "../../flow/findings/observed.ts"
+import { type CompactedTopic, findTombstoneLifetime, hasComparedStarts, isCheckExpired } from "../../sync/configs/tombstones.ts"
+import type { FailoverSnapshot } from "./snapshot.ts"
+import type { JudgedStarts } from "./startFindings.ts"
+
+const makeKeysCommand = (file: string, flow: ResolvedFlow, topic: string, deletes: boolean) =>
+  makeCommand("keys", file, { flow: (flow.reverses ?? flow).name, topic, delete: deletes })
+
+export const reportDeletedKeys = (file: string, flow: ResolvedFlow, topic: string, count: number): Finding =>
+  makeFinding(
+    "deleted-keys",
+    aboutTopic(topic),
+    `${topic} has ${pluralize(count, "key")} with a value on "${flow.target}" and no record on "${flow.source}". ` +
+      "Either the topic was purged, or the log cleaner has removed the tombstones before they were mirrored",
+    {
+      records: count,
+      remedies: [{
+        text:
+          `If the applications have not deleted those keys and still need them, produce them again on "${flow.source}"`
+      }, {
+        text: "To delete the keys again, once the topic's producers have stopped",
+        command: makeKeysCommand(file, flow, topic, true)
+      }]
+    }
+  )
+
+export const needsKeyComparison = (topic: CompactedTopic): boolean =>
+  topic.check.deletedKeys > 0 || isCheckExpired(topic, topic.readAtMs)
+
+const reportUncompared = (file: string, flow: ResolvedFlow, topic: string, reason: string): Finding => {
+  const message = `${reason}, so keys that were deleted on "${flow.source}" may still have a value on "${flow.target}"`
+  const remedies = [{ text: "To compare the keys", command: makeKeysCommand(file, flow, topic, false) }]
+  return makeFinding("keys-not-compared", aboutTopic(topic), message, { remedies })
+}
+
+export const findMissedTombstones = (
+  file: string,
+  flow: ResolvedFlow,
+  topics: ReadonlyArray<CompactedTopic>
+): ReadonlyArray<Finding> =>
+  topics.filter(needsKeyComparison).map((topic) => {
+    const { check, source } = topic
+    const tombstoneMs = findTombstoneLifetime(topic)
+    if (check.deletedKeys > 0) return reportDeletedKeys(file, flow, source, check.deletedKeys)
+    const lifetime = tombstoneMs > 0 ? ` (${tombstoneMs})` : ""
+    const reason = `${source} may have waited longer than its delete.retention.ms${lifetime} to be mirrored`
+    return reportUncompared(file, flow, source, reason)
+  })
+
+/**
+ * A purge deletes keys without tombstones, so the flow has nothing to mirror. Where the keys can be compared, they decide whether
+ * the copy's older records matter, so `rest` does not have those.
+ */
+export const findPurgedKeys = (
+  { compacted, file, flow }: FailoverSnapshot,
+  starts: ReadonlyArray<JudgedStarts>
+): { readonly findings: ReadonlyArray<Finding>; readonly rest: ReadonlyArray<JudgedStarts> } => {
+  const purged = new Set(starts.filter(({ onlyOnTarget }) => onlyOnTarget?.kept).map(({ topic }) => topic))
+  const topics = knownOr(compacted, []).filter(({ source }) => purged.has(source))
+  const names = new Set(topics.map(({ source }) => source))
+  return {
+    findings: topics.filter((topic) => !hasComparedStarts(topic) && !needsKeyComparison(topic))
+      .map(({ source }) =>
+        reportUncompared(file, flow, source, `the start of the compacted topic ${source} was deleted`)
+      ),
+    rest: starts.map((one) => names.has(one.topic) ? { ...one, onlyOnTarget: {} } : one)
+  }
+}

@@ -1,0 +1,240 @@
+/**
+ * Keeps a flow's internal topics from losing records. A topic that an administrator has created for the flow has the
+ * cluster's defaults, under which the broker deletes the flow's state after a week.
+ *
+ * The flow corrects such a topic once the guards have admitted it. If it may not, a new flow refuses to start. A flow that has run goes on and reports a
+ * problem, because stopping it would not keep the broker from deleting anything.
+ */
+import { Effect } from "effect"
+import { offsetModeOf } from "../../config/offsetMode.ts"
+import type { ResolvedFlow } from "../../config/types.ts"
+import { makeAdminCommand } from "../../flow/findings/adminCommand.ts"
+import type { CommandWords } from "../../flow/findings/commandText.ts"
+import { CONTROL_CONFIGS, controlTopicName } from "../../flow/control/controlLog.ts"
+import { FlowStopped } from "../../flow/errors.ts"
+import {
+  aboutFlow,
+  describeForLog,
+  type Finding,
+  makeFinding,
+  NEXT_STEP,
+  type Remedy
+} from "../../flow/findings/finding.ts"
+import { inOrder } from "../../flow/findings/remedy.ts"
+import { judgeForRun } from "../../flow/findings/verdict.ts"
+import {
+  correctConfigs,
+  groupByTopic,
+  isRisk,
+  listUnmetConfigs,
+  type UnmetConfig
+} from "../../kafka/admin/correctConfigs.ts"
+import {
+  findUncreatableTopics,
+  MIN_ISR,
+  SAFE_REPLICAS,
+  safeMinIsr,
+  UNCLEAN_ELECTION
+} from "../../kafka/admin/createTopics.ts"
+import { describeTopicConfigs, type TopicConfig } from "../../kafka/admin/describeConfigs.ts"
+import { checkHasHadRecords } from "../../kafka/admin/hasHadRecords.ts"
+import { findTopic } from "../../kafka/admin/internalTopic.ts"
+import type { RequiredConfig } from "../../kafka/admin/requiredConfigs.ts"
+import type { Cluster } from "../../kafka/wire/cluster.ts"
+import type { ClusterAddress } from "../../kafka/wire/clusterAddress.ts"
+import type { WireError } from "../../kafka/wire/errors.ts"
+import { orIfDenied } from "../../kafka/wire/denied.ts"
+import { isRetriable } from "../../kafka/wire/retry.ts"
+import { HISTORY_CONFIGS, historyTopicName } from "../../offsets/historyTopic.ts"
+import { OFFSETS_CONFIGS, offsetsTopicName } from "../../offsets/offsetsTopic.ts"
+import { LEDGER_CONFIGS, ledgerTopicName, listLedgerConfigs } from "../../txn/ledger/ledgerTopic.ts"
+import type { Log } from "../../util/log.ts"
+import { listTopics } from "../../util/plural.ts"
+
+interface InternalTopicSpec {
+  readonly name: string
+  readonly configs: ReadonlyArray<RequiredConfig>
+}
+
+/** The configs under which an internal topic loses records, and the cluster that has them. */
+export interface UnsafeConfigs {
+  readonly address: ClusterAddress
+  readonly configs: ReadonlyArray<UnmetConfig>
+}
+
+const listInternalTopics = (flow: ResolvedFlow): ReadonlyArray<InternalTopicSpec> => {
+  const { bindings, isTransactional, storesMap } = offsetModeOf(flow)
+  const ledger = { name: ledgerTopicName(flow.name), configs: LEDGER_CONFIGS }
+  const map = [
+    { name: offsetsTopicName(flow.name), configs: OFFSETS_CONFIGS },
+    { name: historyTopicName(flow.name), configs: HISTORY_CONFIGS }
+  ]
+  return [
+    { name: controlTopicName(flow.name), configs: CONTROL_CONFIGS },
+    ...isTransactional && bindings.includes("ledger") ? [ledger] : [],
+    ...storesMap && flow.offsets.map ? map : []
+  ]
+}
+
+const readInternalTopics = Effect.fnUntraced(function*(admin: Cluster, flow: ResolvedFlow) {
+  const topics = listInternalTopics(flow)
+  const described = yield* describeTopicConfigs(admin, topics.map(({ name }) => name))
+  const ledgerName = ledgerTopicName(flow.name)
+  const ledger = described.get(ledgerName)?.ok === true
+    ? (yield* admin.retrying(admin.leaders([ledgerName]))).get(ledgerName)
+    : undefined
+  const unmet = topics.flatMap(({ configs, name }) => {
+    const found = described.get(name)
+    const needed = name === ledger?.name ? listLedgerConfigs(ledger) : configs
+    return found?.ok === true ? listUnmetConfigs(name, needed, found) : []
+  })
+  // A hosted service may not report a config at all. Only the ledger refuses that, when it is opened.
+  return { described, unmet: unmet.filter(({ current }) => current !== null) }
+})
+
+/** Leaves out a topic that is missing or cannot be described. */
+export const readUnsafeConfigs = (admin: Cluster, flow: ResolvedFlow): Effect.Effect<UnsafeConfigs, WireError> =>
+  Effect.map(
+    readInternalTopics(admin, flow),
+    ({ unmet }) => ({ address: admin.address, configs: unmet.filter(isRisk) })
+  )
+
+const toAssignment = ({ name, value }: TopicConfig): string => `${name}=${value}`
+
+const toSteps = (purpose: string, commands: ReadonlyArray<CommandWords>): ReadonlyArray<Remedy> =>
+  inOrder(...commands.map((command, n) => ({ text: n === 0 ? purpose : NEXT_STEP, command })))
+
+const makeAlterCommand = (address: ClusterAddress, topic: string, configs: ReadonlyArray<TopicConfig>) =>
+  makeAdminCommand("kafka-configs.sh", address, {
+    alter: true,
+    "entity-type": "topics",
+    "entity-name": topic,
+    "add-config": configs.map(toAssignment).join(",")
+  })
+
+const describeUnsafe = ({ current, name, risk, topic }: UnmetConfig): string =>
+  `${topic} has ${name}=${current}, so ${risk}`
+
+/** One finding for all topics, which usually share the cause. */
+export const reportUnsafeConfigs = (
+  flow: ResolvedFlow,
+  { address, configs: unsafe }: UnsafeConfigs
+): ReadonlyArray<Finding> => {
+  if (unsafe.length === 0) return []
+  const message = `"${flow.target}" does not keep the flow's state: ${unsafe.map(describeUnsafe).join("; ")}`
+  const commands = groupByTopic(unsafe).map(([topic, configs]) => makeAlterCommand(address, topic, configs))
+  const remedies = toSteps("To correct the configs", commands)
+  return [makeFinding("internal-topic-unsafe", aboutFlow(flow.name), message, { remedies })]
+}
+
+const reportMissing = Effect.fnUntraced(
+  function*(admin: Cluster, flow: ResolvedFlow, missing: ReadonlyArray<InternalTopicSpec>) {
+    if (missing.length === 0) return []
+    const replicas = Math.min(SAFE_REPLICAS, (yield* admin.retrying(admin.brokers)).length)
+    const durable = [`${UNCLEAN_ELECTION}=false`, `${MIN_ISR}=${safeMinIsr(replicas)}`]
+    const commands = missing.map(({ configs, name }) =>
+      makeAdminCommand("kafka-topics.sh", admin.address, {
+        create: true,
+        "if-not-exists": true,
+        topic: name,
+        partitions: 1,
+        "replication-factor": replicas,
+        config: [...new Set([...configs.map(toAssignment), ...durable])]
+      })
+    )
+    const names = missing.map(({ name }) => name).join(", ")
+    const message = `${admin.principal} cannot create these internal topics on "${flow.target}": ${names}`
+    const remedies = toSteps("To create them with the configs that keep the flow's state", commands)
+    return [makeFinding("internal-topic-missing", aboutFlow(flow.name), message, { remedies })]
+  }
+)
+
+const reportUnread = (admin: Cluster, flow: ResolvedFlow, unread: ReadonlyArray<InternalTopicSpec>) => {
+  const commands = unread.map(({ configs, name }) => makeAlterCommand(admin.address, name, configs.filter(isRisk)))
+  const message = `could not check whether "${flow.target}" keeps the flow's state: ${admin.principal} ` +
+    `can neither create ${listTopics(unread.map(({ name }) => name))} nor read the configs there`
+  const remedies = [{ text: "Grant it DESCRIBE_CONFIGS" }, ...toSteps("To be sure of the configs", commands)]
+  return unread.length === 0 ? [] : [makeFinding("not-checked", aboutFlow(flow.name), message, { remedies })]
+}
+
+/** Splits the topics that the flow could not have created, and so cannot vouch for, by whether they exist. */
+const findUncreatable = Effect.fnUntraced(function*(admin: Cluster, topics: ReadonlyArray<InternalTopicSpec>) {
+  const specs = topics.map(({ name }) => ({ name, partitions: 1 }))
+  const errors = specs.length === 0 ? null : yield* findUncreatableTopics(admin, specs, -1)
+  const uncreatable = topics.filter(({ name }) => {
+    const error = errors?.get(name)
+    return error !== undefined && !isRetriable(error)
+  })
+  const existing = yield* Effect.filter(
+    uncreatable,
+    ({ name }) => Effect.map(orIfDenied(findTopic(admin, name), undefined), (topic) => topic !== undefined)
+  )
+  return {
+    missing: uncreatable.filter((topic) => !existing.includes(topic)),
+    unread: existing.filter(({ configs }) => configs.some(isRisk))
+  }
+})
+
+/**
+ * Changes nothing: the brokers only validate the corrections. An unsafe config refuses the flow if its internal topics are still
+ * empty.
+ */
+const examine = Effect.fnUntraced(function*(admin: Cluster, flow: ResolvedFlow, isStart: boolean) {
+  const { described, unmet } = yield* readInternalTopics(admin, flow)
+  const { corrected, unsafe } = yield* correctConfigs(admin, unmet, true)
+  const topics = listInternalTopics(flow)
+  const readable = topics.map(({ name }) => name).filter((name) => described.get(name)?.ok === true)
+  const hasHadRecords = unsafe.length === 0 ? null : yield* checkHasHadRecords(admin, readable)
+  const isRefused = hasHadRecords !== null && readable.every((name) => hasHadRecords(name) === "never")
+  const undescribed = topics.filter(({ name }) => {
+    const found = described.get(name)
+    // A start goes on to create a missing topic, and reports it if that fails.
+    return found?.ok === false && !(isStart && found.gone)
+  })
+  const { missing, unread } = yield* findUncreatable(admin, undescribed)
+  return {
+    corrected,
+    missing,
+    findings: [
+      ...judgeForRun(reportUnsafeConfigs(flow, { address: admin.address, configs: unsafe }), isRefused),
+      ...judgeForRun(reportUnread(admin, flow, unread))
+    ]
+  }
+})
+
+/** For `check`: what a start would change and find, and how to create the topics that the flow cannot create. */
+export const previewInternalTopics = Effect.fnUntraced(function*(admin: Cluster, flow: ResolvedFlow) {
+  const { corrected, findings, missing } = yield* examine(admin, flow, false)
+  return {
+    changes: corrected.map(({ current, name, topic, value }) =>
+      `topic ${topic}: ${name} would be set from ${current} to ${value}`
+    ),
+    // The failover check reports a problem that does not stop the flow.
+    findings: [
+      ...findings.filter(({ outcome, severity }) => outcome === "stops" || severity !== "problem"),
+      ...judgeForRun(yield* reportMissing(admin, flow, missing))
+    ]
+  }
+})
+
+/** Call at a flow's start, before the guards. Changes nothing, and fails if a new flow could not correct its topics. */
+export const assertInternalTopics = Effect.fnUntraced(function*(admin: Cluster, flow: ResolvedFlow, log: Log) {
+  for (const finding of (yield* examine(admin, flow, true)).findings) {
+    if (finding.outcome === "stops") return yield* new FlowStopped({ what: describeForLog(finding) })
+    log(finding.severity === "problem" ? "error" : "warn", describeForLog(finding))
+  }
+})
+
+/**
+ * A start corrects all configs, after the guards. A running flow, whose topics an administrator may change or recreate, corrects
+ * the risks. The failover check reports what remains.
+ */
+export const correctInternalTopics = Effect.fnUntraced(
+  function*(admin: Cluster, flow: ResolvedFlow, log: Log, which: "all" | "risks" = "risks") {
+    const { unmet } = yield* readInternalTopics(admin, flow)
+    const { corrected } = yield* correctConfigs(admin, which === "all" ? unmet : unmet.filter(isRisk), false)
+    for (const { current, name, risk, topic, value } of corrected.filter(isRisk)) {
+      log("warn", `set ${name} of the internal topic ${topic} from ${current} to ${value}, because ${risk}`)
+    }
+  }
+)

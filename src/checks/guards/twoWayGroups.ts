@@ -1,0 +1,22 @@
+/** Warns that group offsets are not synced for topics that are mirrored both ways. */
+import { Effect } from "effect"
+import { findTwoWayTopics } from "../../topics/twoWayTopics.ts"
+import { listTopics } from "../../util/plural.ts"
+import { ADVISORY, type Guard, NO_FINDINGS } from "./guard.ts"
+import { aboutFlow, makeFinding } from "../../flow/findings/finding.ts"
+
+export const twoWayGroups: Guard = {
+  ...ADVISORY,
+  task: "two-way-topics",
+  subject: "for topics that are mirrored both ways",
+  run: Effect.fnUntraced(function*({ clusters, config, flow, topics }) {
+    if (!flow.offsets.syncGroups) return NO_FINDINGS
+    const isTwoWay = yield* findTwoWayTopics(config, flow, clusters, topics)
+    const names = topics.map(({ source }) => source).filter(isTwoWay)
+    if (names.length === 0) return NO_FINDINGS
+    const text =
+      "After a failover, reset their groups by timestamp. Set sync.group.offsets.enabled: false to silence this warning"
+    const message = `group offsets are not synced for topics that are mirrored both ways: ${listTopics(names)}`
+    return { findings: [makeFinding("two-way-groups", aboutFlow(flow.name), message, { remedies: [{ text }] })] }
+  })
+}

@@ -1,0 +1,98 @@
+/** Polls the lag, and keeps its gauges true: a partition that the source has not reported lately has no lag gauge. */
+import { Clock, Effect, Result, Schedule } from "effect"
+import type { FlowMetrics } from "../../metrics/flowMetrics.ts"
+import type { EndOffsets } from "../../kafka/admin/endOffsets.ts"
+import { skipAvoidedBrokers } from "../../kafka/wire/avoidedBrokers.ts"
+import { partitionIndexes } from "../../kafka/wire/partitionName.ts"
+import { nameBeforeRouting } from "../../mirror/transforms/routed.ts"
+import { observeLag, type ProgressTracker } from "./lag.ts"
+import { LagAges } from "./lagAge.ts"
+import { findCause } from "../../flow/findings/finding.ts"
+import { type FlowProblem, NOT_LOGGED, type ProblemOwner } from "../../flow/status/problems.ts"
+import { CurrentPace } from "../../util/pace.ts"
+
+export type LagMetrics = Pick<FlowMetrics, "forgetTopic" | "lagSeconds" | "secondsAtRisk" | "unknownLag">
+
+const LAG_INTERVAL_MS = 5_000
+/** Half the time after which a lag is stale. */
+const IDLE_LAG_INTERVAL_MS = 10_000
+/** Every so many polls include the partitions that are caught up, because an operator may have reset the flow's group. */
+const POLLS_PER_FULL_POLL = 24
+
+/**
+ * Starts the clocks of each partition without waiting for a poll, so that one whose leader never responds grows stale too. A
+ * partition that is promoted or caught up has nothing to advance, so it never counts as stalled.
+ */
+const trackPartitions = ({ state, topics }: ProgressTracker, wallMs: number): void => {
+  for (const topic of topics()) {
+    const { partitions, source } = topic
+    for (const partition of partitionIndexes(partitions)) {
+      const at = state.partition(source, partition, nameBeforeRouting(topic))
+      at.polledAtMs ??= wallMs
+      if (state.topicStates.get(source) === "promoted" || at.lagSeconds === 0) at.advancedAtMs = wallMs
+    }
+  }
+}
+
+/** Drops what is left of removed topics and partitions. Once is not enough, because a lane's last records of one bring it back. */
+const forgetRemoved = ({ state, topics }: ProgressTracker, metrics: LagMetrics): void => {
+  const counts = new Map(topics().map(({ partitions, source }) => [source, partitions]))
+  const blocked = new Set(state.blocks.map(({ subject }) => subject?.name))
+  for (const at of state.partitions.values()) {
+    const count = counts.get(at.topic)
+    if (count === undefined && !blocked.has(at.topic)) {
+      state.forgetTopic(at.topic)
+      metrics.forgetTopic(at.targetTopic)
+    } else if (at.partition >= (count ?? Infinity) && state.findBlock(at) === undefined) state.forgetPartition(at)
+  }
+}
+
+/** Owns the reasons why the last poll failed or missed a broker. The finding lag-unknown reports them once they matter. */
+export const LAG_POLL: ProblemOwner = { name: "lag", shownAs: "log", chooseLevel: NOT_LOGGED }
+
+const toPollFailure = (error: Error): FlowProblem => ({ message: error.message, cause: findCause(error) })
+
+/** Lists why a poll has missed partitions. A broker that is down comes first, because the others then respond with errors too. */
+const listUnpolled = ({ cluster }: ProgressTracker, ends: EndOffsets | null): ReadonlyArray<FlowProblem> => [
+  ...cluster.problems().map(({ address, message }) => ({ message, cause: { broker: address } })),
+  ...ends?.failure === undefined ? [] : [toPollFailure(ends.failure)]
+]
+
+export const watchLag = (parts: ProgressTracker, metrics: LagMetrics): Effect.Effect<never> => {
+  const { state } = parts
+  const ages = new LagAges(parts, LAG_INTERVAL_MS)
+  let seconds: ReadonlyMap<string, number> = new Map()
+
+  const publish = Effect.map(Clock.currentTimeMillis, (wallMs) => {
+    trackPartitions(parts, wallMs)
+    forgetRemoved(parts, metrics)
+    const stale = state.listStale(wallMs)
+    const current = new Set(parts.topics().map(nameBeforeRouting))
+    const known = current.difference(new Set(stale.map(({ targetTopic }) => targetTopic)))
+    metrics.unknownLag(stale)
+    metrics.lagSeconds(new Map(seconds.entries().filter(([topic]) => known.has(topic))))
+    metrics.secondsAtRisk(state.secondsAtRisk(wallMs))
+  })
+
+  let polls = 0
+  let ends: EndOffsets | null = null
+  const poll = Effect.gen(function*() {
+    const before = polls++ % POLLS_PER_FULL_POLL === 0 ? null : ends
+    const result = yield* Effect.result(skipAvoidedBrokers(observeLag(parts, before)))
+    ends = Result.getOrNull(result)
+    state.problems.report(
+      LAG_POLL,
+      Result.isFailure(result) ? [toPollFailure(result.failure)] : listUnpolled(parts, ends)
+    )
+    // Also after a failure: the records that were waiting keep getting older.
+    seconds = yield* ages.update()
+  })
+
+  // A silent broker holds a poll for much longer than the last result is valid.
+  const publishMeanwhile = Effect.schedule(publish, Schedule.spaced(LAG_INTERVAL_MS))
+  return Effect.raceFirst(poll, publishMeanwhile).pipe(
+    Effect.andThen(publish),
+    Effect.andThen(CurrentPace.use(({ isIdle }) => Effect.sleep(isIdle ? IDLE_LAG_INTERVAL_MS : LAG_INTERVAL_MS))),
+    Effect.forever
+  )
+}

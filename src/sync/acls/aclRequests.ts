@@ -1,0 +1,132 @@
+/** Lists, creates and deletes a cluster's ACLs. */
+import { Effect } from "effect"
+import { allows } from "../../kafka/admin/authorizedOperations.ts"
+import { requestInParts, splitIntoChunks, watchResponse } from "../../kafka/admin/chunkRequests.ts"
+import { plainError } from "../../util/plainError.ts"
+import type { Cluster, Destination } from "../../kafka/wire/cluster.ts"
+import { explainDenial } from "../../kafka/wire/denied.ts"
+import { BrokerError, brokerError, type WireError } from "../../kafka/wire/errors.ts"
+import { createAcls } from "../../kafka/wire/messages/createAcls.ts"
+import { deleteAcls } from "../../kafka/wire/messages/deleteAcls.ts"
+import { describeAcls } from "../../kafka/wire/messages/describeAcls.ts"
+import { describeCluster } from "../../kafka/wire/messages/describeCluster.ts"
+import { NONE, SECURITY_DISABLED, UNKNOWN_SERVER_ERROR } from "../../kafka/wire/protocol/errorCodes.ts"
+import { type Acl, aclKey, describeAcl, toOperation } from "./acl.ts"
+import { poll } from "../../kafka/wire/poll.ts"
+
+/** A change of ACLs failed, or did not take effect in time. */
+export class AclError extends plainError("AclError") {}
+
+const ANY = 1
+/** A controller writes at most 10,000 records for one request. */
+const ACLS_PER_REQUEST = 1_000
+const POLL_MS = 50
+const PROPAGATION_TIMEOUT_MS = 30_000
+
+const requestAcls = Effect.fnUntraced(function*(cluster: Cluster, to: Destination) {
+  const response = yield* cluster.request(to, describeAcls, {
+    resourceTypeFilter: ANY,
+    resourceNameFilter: null,
+    patternTypeFilter: ANY,
+    principalFilter: null,
+    hostFilter: null,
+    operation: ANY,
+    permissionType: ANY
+  })
+  if (response.errorCode === SECURITY_DISABLED) return null
+  if (response.errorCode !== NONE) {
+    return yield* brokerError("DescribeAcls", response.errorCode, `cluster "${cluster.name}"`, response.errorMessage)
+  }
+  return response.resources.flatMap(({ acls, patternType, resourceName, resourceType }) =>
+    acls.map((acl): Acl => ({ resourceType, resourceName, patternType, ...acl }))
+  )
+})
+
+/** Null if the cluster has no authorizer or no ACL API. Fails with BrokerError if access is denied. */
+export const fetchAcls = (cluster: Cluster): Effect.Effect<ReadonlyArray<Acl> | null, WireError> =>
+  cluster.retrying(requestAcls(cluster, { kind: "any" })).pipe(
+    Effect.catchTag("UnsupportedError", () => Effect.succeed(null))
+  )
+
+/** True also if the brokers are too old to report it. */
+export const mayAlterAcls = (cluster: Cluster): Effect.Effect<boolean, WireError> =>
+  cluster.retrying(cluster.request({ kind: "any" }, describeCluster, { includeClusterAuthorizedOperations: true }))
+    .pipe(
+      Effect.map((response) => allows(response.clusterAuthorizedOperations, toOperation("ALTER"))),
+      Effect.catchTag("UnsupportedError", () => Effect.succeed(true))
+    )
+
+type AclResults = Effect.Effect<ReadonlyArray<{ errorCode: number; errorMessage: string | null }>, WireError>
+
+const REQUESTS = {
+  CreateAcls: (cluster: Cluster, acls: ReadonlyArray<Acl>): AclResults =>
+    cluster.request({ kind: "any" }, createAcls, {
+      creations: acls.map(({ patternType, ...acl }) => ({ ...acl, resourcePatternType: patternType }))
+    }).pipe(Effect.map(({ results }) => results)),
+  DeleteAcls: (cluster: Cluster, acls: ReadonlyArray<Acl>): AclResults =>
+    cluster.request({ kind: "any" }, deleteAcls, {
+      filters: acls.map((acl) => ({
+        resourceTypeFilter: acl.resourceType,
+        resourceNameFilter: acl.resourceName,
+        patternTypeFilter: acl.patternType,
+        principalFilter: acl.principal,
+        hostFilter: acl.host,
+        operation: acl.operation,
+        permissionType: acl.permissionType
+      }))
+    }).pipe(Effect.map(({ filterResults }) =>
+      filterResults.map((result) => result.matchingAcls.find(({ errorCode }) => errorCode !== NONE) ?? result)
+    ))
+}
+
+/** Returns the error of each ACL that failed. */
+export const changeAcls = Effect.fnUntraced(
+  function*(
+    cluster: Cluster,
+    api: keyof typeof REQUESTS,
+    acls: ReadonlyArray<Acl>,
+    onUnanswered: () => void = () => {}
+  ) {
+    const errors = new Map<Acl, BrokerError>()
+    const send = (part: ReadonlyArray<Acl>) => watchResponse(REQUESTS[api](cluster, part), onUnanswered)
+    for (const chunk of splitIntoChunks(acls, () => 1, ACLS_PER_REQUEST)) {
+      const results = yield* cluster.retrying(requestInParts(chunk, send))
+      for (const [n, acl] of chunk.entries()) {
+        const { errorCode: code = UNKNOWN_SERVER_ERROR, errorMessage: detail = null } = results[n] ?? {}
+        if (code === NONE) continue
+        const subject = `"${describeAcl(acl)}" on "${cluster.name}"`
+        errors.set(acl, explainDenial(cluster, new BrokerError({ api, code, subject, detail })))
+      }
+    }
+    return errors
+  }
+)
+
+export interface ChangedAcls {
+  readonly created: ReadonlyArray<Acl>
+  readonly deleted: ReadonlyArray<Acl>
+}
+
+/** Waits until every broker enforces the changes. The controller responds before the brokers have them. */
+export const awaitAcls = Effect.fnUntraced(function*(cluster: Cluster, { created, deleted }: ChangedAcls) {
+  if (created.length + deleted.length === 0) return
+  const [wanted, unwanted] = [new Set(created.map(aclKey)), new Set(deleted.map(aclKey))]
+  const isBehind = ({ id }: { readonly id: number }) =>
+    Effect.map(requestAcls(cluster, { kind: "broker", id }), (acls) => {
+      const listed = new Set(acls?.map(aclKey))
+      return !wanted.isSubsetOf(listed) || !unwanted.isDisjointFrom(listed)
+    })
+  const listBehind = Effect.flatMap(
+    cluster.brokers,
+    (all) => Effect.filter(all, isBehind, { concurrency: "unbounded" })
+  )
+  const [behind] = yield* poll(cluster.retrying(listBehind), {
+    intervalMs: POLL_MS,
+    timeoutMs: PROPAGATION_TIMEOUT_MS,
+    until: (brokers) => brokers.length === 0
+  })
+  if (behind === undefined) return
+  const what =
+    `broker ${behind.id} of "${cluster.name}" has not applied the changed ACLs. Check that broker, and run the command again`
+  return yield* new AclError({ what })
+})

@@ -1,0 +1,100 @@
+/** Reads what the ACLs of a flow's target are planned from. Changes nothing. */
+import { Effect } from "effect"
+import { oppositeOf } from "../../config/reverseFlow.ts"
+import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
+import type { Cluster } from "../../kafka/wire/cluster.ts"
+import type { WireError } from "../../kafka/wire/errors.ts"
+import type { CommandError } from "../../flow/commands/sender.ts"
+import type { FlowClusters } from "../../flow/connect.ts"
+import { type ControlLog } from "../../flow/control/controlLog.ts"
+import type { ControlRecord, ControlRecords } from "../../flow/control/recordKind.ts"
+import type { Naming } from "../../topics/naming.ts"
+import { type Acl, aclOfKey, omitAcls, type ResourcePattern } from "./acl.ts"
+import { AclError, fetchAcls } from "./aclRequests.ts"
+import { mayBeOpenByDefault, readClientResources } from "./resources.ts"
+import type { AclRoute } from "./topicCopies.ts"
+import { listBlocks, resemblesBlock } from "./writeBlocks.ts"
+import { readOtherFlows } from "../../topics/otherFlows.ts"
+import { readStoredAcls } from "../../flow/state/acls.ts"
+
+/** The control log of a running flow, or of a command. */
+export interface AclLog extends Pick<ControlLog, "problem"> {
+  readonly read: Effect.Effect<ControlRecords, WireError | CommandError>
+  readonly write: (records: ReadonlyArray<ControlRecord>) => Effect.Effect<void, WireError | CommandError>
+}
+
+export interface AclContext {
+  readonly config: ResolvedConfig
+  readonly flow: ResolvedFlow
+  readonly clusters: Pick<FlowClusters, "source" | "targetAdmin">
+  readonly controlLog: AclLog
+  /** All topics whose ACLs the flow manages, in any state. */
+  readonly topics: ReadonlyArray<AclRoute>
+  readonly naming: Pick<Naming, "verdict">
+}
+
+export interface SourceAcls {
+  /** Without write blocks. */
+  readonly acls: ReadonlyArray<Acl>
+  /** The ACLs that the opposite direction has copied to the source, whether they still exist or not. */
+  readonly inherited: ReadonlyArray<Acl>
+}
+
+export interface TargetAcls {
+  readonly acls: ReadonlyArray<Acl>
+  /** The topic ids, by name. */
+  readonly topics: ReadonlyMap<string, string>
+  /** Groups and transactional ids, under `sync.acls: all`. */
+  readonly sourceNames: ReadonlyArray<ResourcePattern>
+  readonly targetNames: ReadonlyArray<ResourcePattern>
+  readonly mayBeOpen: boolean
+}
+
+export const copiesAll = ({ control }: ResolvedFlow): boolean => control.syncAcls && control.aclScope === "all"
+
+/** The copies that the target should have. */
+export const listCopiedAcls = (records: ControlRecords): ReadonlyArray<Acl> =>
+  readStoredAcls(records).listCopies().flatMap((key) => aclOfKey(key) ?? [])
+
+/** What the flows that write to the source have created there. */
+const readInboundAcls = Effect.fnUntraced(function*(source: Cluster, flow: ResolvedFlow, mayHaveBlocks: boolean) {
+  if (!mayHaveBlocks && !copiesAll(flow)) return { blocks: [], inherited: [] }
+  const { name } = oppositeOf(flow)
+  const { flows, unread } = yield* readOtherFlows(source)
+  const needed = unread.find((other) => other.name === name || (mayHaveBlocks && other.cause === "unavailable"))
+  if (needed !== undefined) return yield* new AclError({ what: needed.reason })
+  return {
+    blocks: flows.flatMap(({ records }) => listBlocks(records, "target")),
+    inherited: flows.flatMap((other) => other.name === name ? listCopiedAcls(other.records) : [])
+  }
+})
+
+/** Null if the source has no authorizer. */
+export const readSourceAcls = Effect.fnUntraced(
+  function*(source: Cluster, flow: ResolvedFlow, read: AclLog["read"]) {
+    const listed = yield* fetchAcls(source)
+    if (listed === null) return null
+    const mayHaveBlocks = listed.some(resemblesBlock)
+    const own = mayHaveBlocks ? listBlocks(yield* read, "source") : []
+    const { blocks, inherited } = yield* readInboundAcls(source, flow, mayHaveBlocks)
+    const acls = omitAcls(listed, [...own, ...blocks])
+    // A command may have removed a block, and then its record, since the listing.
+    const unrecorded = acls.filter(resemblesBlock)
+    const removed = unrecorded.length === 0 ? [] : omitAcls(unrecorded, (yield* fetchAcls(source)) ?? [])
+    return { acls: omitAcls(acls, removed), inherited } satisfies SourceAcls
+  }
+)
+
+/** Null if the target has no authorizer. */
+export const readTargetAcls = Effect.fnUntraced(
+  function*({ clusters: { source, targetAdmin }, config, flow }: Pick<AclContext, "clusters" | "config" | "flow">) {
+    const acls = yield* fetchAcls(targetAdmin)
+    if (acls === null) return null
+    const topics = new Map((yield* targetAdmin.retrying(targetAdmin.allTopics)).map(({ id, name }) => [name, id]))
+    const clients = copiesAll(flow)
+      ? yield* readClientResources(config, flow, source, targetAdmin)
+      : { sourceNames: [], targetNames: [] }
+    const mayBeOpen = yield* mayBeOpenByDefault(targetAdmin, acls)
+    return { acls, topics, ...clients, mayBeOpen } satisfies TargetAcls
+  }
+)

@@ -1,0 +1,155 @@
+/**
+ * One pass of the ACL sync (aclPlan.ts has the rules). It changes only what differs, so it is safe to repeat. If the
+ * source's ACLs cannot be read, no copy is deleted.
+ */
+import { Clock, Effect } from "effect"
+import type { ResolvedFlow } from "../../config/types.ts"
+import { listTopics, pluralize } from "../../util/plural.ts"
+import { describeAcl } from "./acl.ts"
+import { makeAclCommands } from "./aclCommands.ts"
+import { type AclPlan, type AclStep, planAcls } from "./aclPlan.ts"
+import { type AclContext, copiesAll, readSourceAcls, readTargetAcls } from "./aclState.ts"
+import { applySteps } from "./applySteps.ts"
+import { countRestoration, listRecreated } from "./deletedCopies.ts"
+import { describeUnprotected } from "./openTarget.ts"
+import { mayBeOpenByDefault } from "./resources.ts"
+import { readTargetActivity } from "./targetActivity.ts"
+import { listBlocks } from "./writeBlocks.ts"
+import type { WithCommands } from "../../flow/commands/follower.ts"
+import type { ControlRecords } from "../../flow/control/recordKind.ts"
+import { toClusterAddress } from "../../flow/findings/adminCommand.ts"
+import { type Advice } from "../../flow/findings/finding.ts"
+import type { TaskMessage } from "../../flow/control/tasks.ts"
+import { formatProblem } from "../../flow/status/problems.ts"
+import { listUnanswered, mayArrive } from "../../flow/control/unansweredRequests.ts"
+
+export interface AclSyncOptions extends AclContext {
+  /** Keeps commands from changing a topic's state while its ACLs are changed. Null in a command. */
+  readonly withCommands: WithCommands | null
+  readonly onChange: (message: string) => void
+}
+
+interface StepLabels extends Readonly<Record<"copy" | "block", Readonly<Record<AclStep["action"], string>>>> {
+  readonly mirror: string
+}
+
+const DONE: StepLabels = {
+  mirror: "created so that the mirror keeps its access",
+  copy: { create: "copied", delete: "removed because the source revoked it" },
+  block: { create: "write block added", delete: "write block removed" }
+}
+const DRY_RUN: StepLabels = {
+  mirror: "dry run: would be created so that the mirror keeps its access",
+  copy: { create: "dry run: would be copied", delete: "dry run: would be removed" },
+  block: { create: "dry run: write block would be added", delete: "dry run: write block would be removed" }
+}
+const PREVIEW: StepLabels = {
+  mirror: "would create ACL, so that the mirror keeps its access",
+  copy: { create: "would create ACL", delete: "would delete ACL, which the source has revoked" },
+  block: { create: "would create write block", delete: "would delete write block" }
+}
+
+const describeSteps = (labels: StepLabels, steps: ReadonlyArray<AclStep>): ReadonlyArray<string> =>
+  steps.flatMap(({ acls, action, role }) => {
+    const label = role === "mirror" ? labels.mirror : labels[role][action]
+    return acls.map((acl) => `${label}: ${describeAcl(acl)}`)
+  })
+
+const adviseOnKept = ({ config, flow }: AclContext, { copies }: AclPlan): ReadonlyArray<Advice> =>
+  copies.kept.map(({ acl, topic }) => {
+    const reason = `the clients of ${topic} on "${flow.target}" may need it`
+    const commands = makeAclCommands(toClusterAddress(config, flow.target), "remove", [acl])
+    return {
+      message: `${describeAcl(acl)} is kept although the source no longer has it, because ${reason}`,
+      remedies: commands.map((command) => ({ text: "To revoke it there too", command }))
+    }
+  })
+
+const listNotes = (
+  { copies, unblockable, unprotected }: AclPlan,
+  kept: ReadonlyArray<Advice>
+): ReadonlyArray<TaskMessage> => [
+  ...unprotected.length === 0 ? [] : [describeUnprotected(unprotected)],
+  ...copies.notes,
+  ...kept,
+  ...Map.groupBy(unblockable, ({ reason }) => reason).entries().map(([reason, same]) =>
+    `writes to ${listTopics(same.map(({ topic }) => topic))} are not blocked on the target: ${reason}`
+  )
+]
+
+/** Keeps the first five problems, because if the principal lacks one permission, every ACL fails with the same error. */
+const limitProblems = (problems: ReadonlyArray<string>): ReadonlyArray<string> =>
+  problems.length <= 5 ? problems : [...problems.slice(0, 5), `and ${pluralize(problems.length - 5, "more ACL")}`]
+
+/** The sync also removes the blocks of a flow that no longer has `standby.read.only`. */
+export const needsAclSync = ({ control }: ResolvedFlow, records: ControlRecords): boolean =>
+  control.syncAcls || control.isStandbyReadOnly || listBlocks(records, "target").length > 0
+
+/** Null if the target has no authorizer. */
+const readClusterAcls = Effect.fnUntraced(function*(context: AclContext) {
+  const { clusters, controlLog, flow } = context
+  const source = flow.control.syncAcls ? yield* readSourceAcls(clusters.source, flow, controlLog.read) : null
+  const target = yield* readTargetAcls(context)
+  if (target === null) return null
+  // To the plan, the source's default matters only if the target is open.
+  const maySourceBeOpen = source === null || !target.mayBeOpen ||
+    (yield* mayBeOpenByDefault(clusters.source, source.acls))
+  return { source, maySourceBeOpen, target, activity: yield* readTargetActivity(context, source, target) }
+})
+
+/** One message for each change that a pass would make, and for each ACL that it would leave out. Null without an authorizer. */
+export const previewAclSync = Effect.fnUntraced(function*(context: AclContext) {
+  const acls = yield* readClusterAcls(context)
+  if (acls === null) return null
+  const plan = planAcls({ ...context, ...acls, records: yield* context.controlLog.read })
+  return [...describeSteps(PREVIEW, plan.steps), ...listNotes(plan, adviseOnKept(context, plan)).map(formatProblem)]
+})
+
+const NO_CHANGES = { changed: 0, done: [], problems: [], notes: [], isPartial: false } as const
+
+const applyPlan = Effect.fnUntraced(function*(options: AclSyncOptions, plan: AclPlan, keepsRecords: boolean) {
+  const { clusters, controlLog, flow, onChange } = options
+  const kept = adviseOnKept(options, plan)
+  const notes = listNotes(plan, kept)
+  if (flow.control.aclsDryRun) {
+    const steps = describeSteps(DRY_RUN, plan.steps).map((message) => ({ message, hasOwnLine: true }))
+    return { ...NO_CHANGES, notes: [...notes, ...steps] }
+  }
+  const { done, problems } = yield* applySteps(
+    { cluster: clusters.targetAdmin, side: "target", controlLog, keepsRecords },
+    plan.steps
+  )
+  const changes = describeSteps(DONE, done)
+  for (const change of changes) onChange(change)
+  if (problems.length === 0 && !keepsRecords) yield* controlLog.write(plan.obsolete)
+  // The default mode also runs where the mirror was never meant to change ACLs. Findings name the access that is lost there.
+  const isPartial = problems.length > 0 && copiesAll(flow)
+  return { changed: changes.length, done, problems: limitProblems(problems), notes, isPartial }
+})
+
+/** A broker may not list an ACL yet that this or another process has just created. */
+const CONFIRM_DELETION_MS = 1_000
+
+/** Returns null, and changes nothing, if ACLs seem to have been deleted and that has to be confirmed. */
+const attemptSync = Effect.fnUntraced(function*(options: AclSyncOptions, isConfirming: boolean) {
+  const { controlLog, flow } = options
+  const listedAtMs = yield* Clock.currentTimeMillis
+  const acls = yield* readClusterAcls(options)
+  if (acls === null) return NO_CHANGES
+  const change = Effect.gen(function*() {
+    const records = new Map(yield* controlLog.read)
+    const plan = planAcls({ ...options, ...acls, records })
+    if (!isConfirming && !flow.control.aclsDryRun && listRecreated(records, plan.steps).length > 0) return null
+    const keepsRecords = listUnanswered(records, "target", ["CreateAcls"]).some((one) => mayArrive(one, listedAtMs))
+    const report = yield* applyPlan(options, plan, keepsRecords)
+    const atMs = yield* Clock.currentTimeMillis
+    yield* controlLog.write(countRestoration(records, listRecreated(records, report.done), atMs))
+    return report
+  })
+  return yield* options.withCommands?.(() => change) ?? change
+})
+
+export const syncAcls = Effect.fn("syncAcls")(function*(options: AclSyncOptions) {
+  const report = yield* attemptSync(options, false)
+  return report ?? (yield* Effect.delay(attemptSync(options, true), CONFIRM_DELETION_MS)) ?? NO_CHANGES
+})

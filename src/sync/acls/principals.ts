@@ -1,0 +1,45 @@
+/** The mirror's own principals, and the names that the applications' principals have on the target. Pure. */
+import { adminSettings, sourceSettings, targetSettings } from "../../config/clients.ts"
+import { isSameCluster } from "../../config/sameCluster.ts"
+import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
+import { principalOf } from "../../kafka/wire/security/principal.ts"
+import type { Acl } from "./acl.ts"
+
+export type FlowSide = "source" | "target"
+
+/** The principals of the file's flows on one of this flow's clusters. Null if only the brokers know one of them. */
+export const listMirrorPrincipals = (
+  config: ResolvedConfig,
+  flow: ResolvedFlow,
+  side: FlowSide
+): ReadonlyArray<string> | null => {
+  const principals = [flow, ...config.flows].flatMap((one) => [
+    ...isSameCluster(config, one.source, flow[side]) ? [sourceSettings(config, one)] : [],
+    ...isSameCluster(config, one.target, flow[side])
+      ? [targetSettings(config, one), adminSettings(config, one, "target")]
+      : []
+  ]).map(principalOf)
+  return principals.every((principal) => principal !== null) ? [...new Set(principals)] : null
+}
+
+/** `acls.principal.mapping` for this direction. */
+export const getPrincipalMapping = ({ control, reverses }: ResolvedFlow): ReadonlyMap<string, string> =>
+  reverses === undefined
+    ? control.principalMapping
+    : new Map([...control.principalMapping].map(([from, to]) => [to, from]))
+
+/** Returns null for a principal whose name the mapping gives to another. */
+export const makePrincipalMapper = (mapping: ReadonlyMap<string, string>) => {
+  const taken = new Set(mapping.values())
+  return (principal: string): string | null => mapping.get(principal) ?? (taken.has(principal) ? null : principal)
+}
+
+/** Omits the ACLs of principals that have no name on the target. */
+export const mapPrincipals = (mapping: ReadonlyMap<string, string>, acls: ReadonlyArray<Acl>): ReadonlyArray<Acl> => {
+  if (mapping.size === 0) return acls
+  const map = makePrincipalMapper(mapping)
+  return acls.flatMap((acl) => {
+    const principal = map(acl.principal)
+    return principal === null ? [] : [{ ...acl, principal }]
+  })
+}

@@ -1,0 +1,41 @@
+/** With default settings, the flow revokes what it has granted. */
+import { assert } from "@effect/vitest"
+import { Effect } from "effect"
+import { parseAcl } from "../../../kit/embedded/acls.ts"
+import { itVirtual } from "../../../kit/virtualTime.ts"
+import { removeTopic } from "../../service/removeTopic.ts"
+import { makeAccessWorld } from "./accessWorld.ts"
+
+const READS = "ALLOW billing READ topic orders"
+
+const makeWorld = Effect.gen(function*() {
+  const world = yield* makeAccessWorld({}, READS, "ALLOW audit READ topic *")
+  const { clusters, sync, west } = world
+  clusters.east.createTopic("news")
+  clusters.append("orders", 0, "a")
+  west.add("ALLOW local READ topic orders")
+  yield* clusters.runAs({}, { untilCaughtUp: true })
+  yield* sync()
+  const readers = () => ["audit", "billing", "local"].filter((user) => west.allows(`${user} READ topic orders`)).join()
+  assert.strictEqual(readers(), "audit,billing,local")
+  return { ...world, readers }
+})
+
+itVirtual("a revoked READ ends on the copy, and the target's own ACLs stay", () =>
+  Effect.gen(function*() {
+    const { east, readers, sync } = yield* makeWorld
+    east.change("remove", parseAcl(READS))
+    yield* sync()
+    assert.strictEqual(readers(), "audit,local")
+  }))
+
+itVirtual("the copy of a deleted topic keeps its readers until the source revokes them", () =>
+  Effect.gen(function*() {
+    const { clusters, east, readers, sync } = yield* makeWorld
+    yield* removeTopic(clusters.east, "orders")
+    yield* sync()
+    assert.strictEqual(readers(), "audit,billing,local")
+    east.change("remove", parseAcl(READS))
+    yield* sync()
+    assert.strictEqual(readers(), "audit,local")
+  }))
