@@ -58,7 +58,11 @@ describe("the documentation", () => {
     assert.includeDeepMembers(links, [
       { file: "src/metrics/page/index.html", page: "docs/reference/findings.md", anchor: undefined },
       { file: "deploy/prometheus/rules.yaml", page: "docs/guides/recovery.md", anchor: "east-is-down" },
-      { file: "src/checks/failover/deletionFindings.ts", page: "docs/guides/recovery.md", anchor: "a-topic-was-deleted" }
+      {
+        file: "src/checks/failover/deletionFindings.ts",
+        page: "docs/guides/recovery.md",
+        anchor: "a-topic-was-deleted"
+      }
     ])
   })
 

@@ -68,7 +68,13 @@ describe("imports go downward only", () => {
   })
 
   it("the pipeline imports only the folders below it, types included", () => {
-    const imports = ["mirror/lane.ts", "sync/groups/groupSync.ts", "service/flow.ts", "flow/errors.ts", "txn/binding.ts"]
+    const imports = [
+      "mirror/lane.ts",
+      "sync/groups/groupSync.ts",
+      "service/flow.ts",
+      "flow/errors.ts",
+      "txn/binding.ts"
+    ]
     const report = lint("src/mirror", imports.map((file) => `export type * from "../../${file}"\n`).join(""))
     const rejected = [...report.matchAll(/src\/mirror may not import src\/(\S+),/g)]
     assert.sameMembers(rejected.map((match) => match[1]), ["sync", "service"])

@@ -4,7 +4,12 @@ import { type AclFacts, type AclPlan, planAcls } from "../../sync/acls/aclPlan.t
 import { AccessComparison } from "../../sync/acls/compareAccess.ts"
 import { listRecreated } from "../../sync/acls/deletedCopies.ts"
 import { makeOpenFilter } from "../../sync/acls/openTarget.ts"
-import { getPrincipalMapping, listMirrorPrincipals, makePrincipalMapper, mapPrincipals } from "../../sync/acls/principals.ts"
+import {
+  getPrincipalMapping,
+  listMirrorPrincipals,
+  makePrincipalMapper,
+  mapPrincipals
+} from "../../sync/acls/principals.ts"
 import { listGrantedMirrors } from "../../sync/acls/resources.ts"
 import { aboutFlow, aboutPrincipal, type Finding, makeFinding } from "../../flow/findings/finding.ts"
 import { knownOr } from "../../flow/findings/observed.ts"

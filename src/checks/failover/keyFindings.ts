@@ -4,7 +4,12 @@ import { pluralize } from "../../util/plural.ts"
 import { makeCommand } from "../../flow/findings/commandText.ts"
 import { aboutTopic, type Finding, makeFinding } from "../../flow/findings/finding.ts"
 import { knownOr } from "../../flow/findings/observed.ts"
-import { type CompactedTopic, findTombstoneLifetime, hasComparedStarts, isCheckExpired } from "../../sync/configs/tombstones.ts"
+import {
+  type CompactedTopic,
+  findTombstoneLifetime,
+  hasComparedStarts,
+  isCheckExpired
+} from "../../sync/configs/tombstones.ts"
 import type { FailoverSnapshot } from "./snapshot.ts"
 import type { JudgedStarts } from "./startFindings.ts"
 

@@ -9,7 +9,14 @@ import type { ResolvedFlow } from "../../config/types.ts"
 import { makeGroupCommand } from "../../flow/findings/adminCommand.ts"
 import { makeCommand } from "../../flow/findings/commandText.ts"
 import type { ControlRecords } from "../../flow/control/recordKind.ts"
-import { aboutGroup, type Finding, IF_INTENDED, makeFinding, NEXT_STEP, type Remedy } from "../../flow/findings/finding.ts"
+import {
+  aboutGroup,
+  type Finding,
+  IF_INTENDED,
+  makeFinding,
+  NEXT_STEP,
+  type Remedy
+} from "../../flow/findings/finding.ts"
 import { inOrder } from "../../flow/findings/remedy.ts"
 import { IN_FLIGHT } from "../../offsets/bounds.ts"
 import type { AssessedOffset } from "../../sync/groups/groupPass.ts"

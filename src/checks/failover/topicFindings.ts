@@ -1,7 +1,14 @@
 /** The findings about topics that the target lacks, or has otherwise than the source. Pure. */
 import { offsetModeOf } from "../../config/offsetMode.ts"
 import { makeCommand, makeFullReplay } from "../../flow/findings/commandText.ts"
-import { aboutFlow, aboutTopic, type Finding, makeFinding, NEXT_STEP, type Remedy } from "../../flow/findings/finding.ts"
+import {
+  aboutFlow,
+  aboutTopic,
+  type Finding,
+  makeFinding,
+  NEXT_STEP,
+  type Remedy
+} from "../../flow/findings/finding.ts"
 import { canRefill, isRefilled } from "../../topics/refillGate.ts"
 import { describeWithheld } from "../../topics/withheldTopics.ts"
 import { findApplicationHeartbeats } from "./heartbeatTopics.ts"

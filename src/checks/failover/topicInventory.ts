@@ -20,7 +20,11 @@ import type { FlowReader } from "./reader.ts"
 import { findHiddenTopics } from "../../progress/lag/hiddenTopics.ts"
 import type { Finding } from "../../flow/findings/finding.ts"
 import { knownOr } from "../../flow/findings/observed.ts"
-import { findAnyMirrorsHeartbeats, type HeartbeatContents, readHeartbeatContents } from "../../topics/heartbeatContents.ts"
+import {
+  findAnyMirrorsHeartbeats,
+  type HeartbeatContents,
+  readHeartbeatContents
+} from "../../topics/heartbeatContents.ts"
 import { readOppositeRecords } from "../../topics/otherFlows.ts"
 import { describeLeftOut, describeUndecided } from "../../topics/foreignTopics.ts"
 import type { TargetRef } from "../../flow/state/topicRecords.ts"

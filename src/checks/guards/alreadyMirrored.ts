@@ -12,7 +12,11 @@ import { startOf } from "../../config/flowStart.ts"
 import { findReplay } from "../../flow/state/replays.ts"
 import { fetchStartedOffsets } from "../../kafka/admin/groupOffsets.ts"
 import { listAllGroups } from "../../kafka/admin/groups.ts"
-import { listReachableLastStableOffsets, listReachableStartOffsets, toTopicLogs } from "../../kafka/admin/listOffsets.ts"
+import {
+  listReachableLastStableOffsets,
+  listReachableStartOffsets,
+  toTopicLogs
+} from "../../kafka/admin/listOffsets.ts"
 import type { Cluster } from "../../kafka/wire/cluster.ts"
 import { partitionNames } from "../../kafka/wire/partitionName.ts"
 import { listStoredGaps } from "../../flow/state/storedGaps.ts"

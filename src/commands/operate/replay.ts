@@ -29,7 +29,12 @@ import { applyInFlows, assertPartition, planInFlows, type TopicInFlow } from "..
 import { offsetModeOf } from "../../config/offsetMode.ts"
 import { pollForResult } from "../../kafka/wire/poll.ts"
 import { makeAdvisedError } from "../../flow/findings/remedy.ts"
-import { findEndOfOtherCopies, findGeneration, findUnmirrored, planRequest } from "../../integrity/replay/planRequest.ts"
+import {
+  findEndOfOtherCopies,
+  findGeneration,
+  findUnmirrored,
+  planRequest
+} from "../../integrity/replay/planRequest.ts"
 import { describeSharedGroup, readMirroredParts, readReplayTarget } from "../../integrity/replay/replayFacts.ts"
 import { readEqualLogs } from "../../flow/state/equalLogs.ts"
 import { readHistory } from "../../flow/state/topicHistory.ts"

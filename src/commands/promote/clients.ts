@@ -1,6 +1,11 @@
 /** The stages that check that the source's clients have stopped. */
 import { Duration, Effect } from "effect"
-import { type ClientActivity, findActiveClients, findNewTopics, listMovingGroups } from "../../checks/failover/activity.ts"
+import {
+  type ClientActivity,
+  findActiveClients,
+  findNewTopics,
+  listMovingGroups
+} from "../../checks/failover/activity.ts"
 import { movesAnything, readTopicSnapshot } from "../../checks/failover/snapshot.ts"
 import { findActiveProducers, QUIET_PERIOD, readSourceEnds, type SourceEnds } from "../../checks/failover/sourceEnds.ts"
 import { isComparable, toNames } from "../../checks/failover/topicInventory.ts"

@@ -4,7 +4,12 @@ import { isInScope } from "../../checks/failover/scope.ts"
 import type { TopicSnapshot } from "../../checks/failover/snapshot.ts"
 import { findDefinition, FINDING_CODES } from "../../catalog/catalog.ts"
 import { type Finding, makeFinding, type Remedy } from "../../flow/findings/finding.ts"
-import { dateFinding, type ReadinessVerdict, readVerdict, recallFindings } from "../../checks/failover/readiness/verdict.ts"
+import {
+  dateFinding,
+  type ReadinessVerdict,
+  readVerdict,
+  recallFindings
+} from "../../checks/failover/readiness/verdict.ts"
 import { formatTime } from "../../util/text.ts"
 import type { Stage } from "./promotion.ts"
 import { readStoredVerdict, type VerdictFinding } from "../../flow/state/verdict.ts"

@@ -10,7 +10,11 @@
  */
 import { Clock, Effect, Option } from "effect"
 import { describeTopicConfigs, valuesOf } from "../../kafka/admin/describeConfigs.ts"
-import { listReachableHighWatermarks, listReachableStartOffsets, type TopicLogs } from "../../kafka/admin/listOffsets.ts"
+import {
+  listReachableHighWatermarks,
+  listReachableStartOffsets,
+  type TopicLogs
+} from "../../kafka/admin/listOffsets.ts"
 import type { GapError } from "../../kafka/group/errors.ts"
 import type { Log } from "../../util/log.ts"
 import { skipAvoidedBrokers } from "../../kafka/wire/avoidedBrokers.ts"

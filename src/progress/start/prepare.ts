@@ -10,7 +10,13 @@ import { hasActiveMembers } from "../../kafka/group/groupType.ts"
 import { BindingStopped } from "../../txn/binding.ts"
 import { adoptProgress, isEmpty } from "../../txn/ledger/adopt.ts"
 import { findLedgerTransaction, listFlowTransactions } from "../../txn/ledger/knownTransactions.ts"
-import { endBypassPeriod, type EndBypassResult, slotsOf, writeDone, writeEntries } from "../../txn/ledger/bypassPeriods.ts"
+import {
+  endBypassPeriod,
+  type EndBypassResult,
+  slotsOf,
+  writeDone,
+  writeEntries
+} from "../../txn/ledger/bypassPeriods.ts"
 import { makeProducer, type Producer } from "../../txn/producer/producer.ts"
 import { defaultProducerSettings } from "../../txn/producer/producerSettings.ts"
 import { acquireProducerId } from "../../txn/producer/initProducerId.ts"

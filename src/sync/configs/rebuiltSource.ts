@@ -10,7 +10,13 @@ import type { Cluster } from "../../kafka/wire/cluster.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
 import { isTopicId } from "../../kafka/wire/topicId.ts"
 import { type ControlLog } from "../../flow/control/controlLog.ts"
-import { type ControlRecord, type ControlRecords, defineKind, withFlow, withTopic } from "../../flow/control/recordKind.ts"
+import {
+  type ControlRecord,
+  type ControlRecords,
+  defineKind,
+  withFlow,
+  withTopic
+} from "../../flow/control/recordKind.ts"
 import type { MirroredTopic } from "../../topics/selectTopics.ts"
 import { CONSUMER_OFFSETS } from "../../kafka/admin/clusterIdentity.ts"
 import { metadata } from "../../kafka/wire/messages/metadata.ts"

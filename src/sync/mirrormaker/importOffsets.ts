@@ -263,7 +263,11 @@ const describeUnclear = ({ target }: ResolvedFlow, plan: ReadonlyArray<PlannedPa
     : `MirrorMaker 2 has no usable offsets for ${names}, but "${target}" may have copies of their records. To let the flow find where it stopped, grant READ on ${topics} on "${target}"`
 }
 
-const describeUnknownStart = ({ target }: ResolvedFlow, topics: ReadonlyArray<MirroredTopic>, consent: string): string =>
+const describeUnknownStart = (
+  { target }: ResolvedFlow,
+  topics: ReadonlyArray<MirroredTopic>,
+  consent: string
+): string =>
   `it is unknown where MirrorMaker 2 started and stopped in ${listTopics(topics.map(({ source }) => source))}, ` +
   `because it has stored no offsets, and the flow has recognized no copy among the records on "${target}". ` +
   "With auto.offset.reset=latest, the flow would skip the records that have arrived since MirrorMaker stopped. " +

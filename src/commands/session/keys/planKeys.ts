@@ -9,7 +9,12 @@ import { toTopicState } from "../../../flow/state/topicStates.ts"
 import { requireKnown } from "../../../flow/findings/observed.ts"
 import type { MirroredTopic } from "../../../topics/selectTopics.ts"
 import { readOppositeRecords } from "../../../topics/otherFlows.ts"
-import { type CompactedTopic, hasSameKeys, type KeyedFlow, readCompactedTopics } from "../../../sync/configs/tombstones.ts"
+import {
+  type CompactedTopic,
+  hasSameKeys,
+  type KeyedFlow,
+  readCompactedTopics
+} from "../../../sync/configs/tombstones.ts"
 import type { SendContext } from "../context.ts"
 import { compareKeys, readKeyContext } from "./compareKeys.ts"
 import { splitIntoChunks } from "../../../kafka/admin/chunkRequests.ts"

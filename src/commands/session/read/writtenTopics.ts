@@ -1,7 +1,12 @@
 /** Determines which target topics a client still writes to. Changes nothing. */
 import { Effect } from "effect"
 import type { ResolvedFlow } from "../../../config/types.ts"
-import { findActiveProducers, QUIET_PERIOD, readSourceEnds, type SourceEnds } from "../../../checks/failover/sourceEnds.ts"
+import {
+  findActiveProducers,
+  QUIET_PERIOD,
+  readSourceEnds,
+  type SourceEnds
+} from "../../../checks/failover/sourceEnds.ts"
 import { readCommands, selectPermitted } from "../../../flow/state/flowCommands.ts"
 import type { ControlRecords } from "../../../flow/control/recordKind.ts"
 import { findTopics } from "../../../kafka/admin/findTopics.ts"

@@ -180,7 +180,11 @@ describe("target records of unknown origin", () => {
     "are reported by check and in the status",
     () =>
       Effect.gen(function*() {
-        const world = yield* makeFlowWorld({ ...APPEND, "delivery.guarantee": "at-least-once", "group.protocol": "consumer" })
+        const world = yield* makeFlowWorld({
+          ...APPEND,
+          "delivery.guarantee": "at-least-once",
+          "group.protocol": "consumer"
+        })
         world.east.createTopic("orders")
         world.east.createTopic("payments")
         world.append("orders", 0, "a")

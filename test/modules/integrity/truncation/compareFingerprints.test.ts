@@ -6,7 +6,11 @@ import { at, splitBatches } from "../../../../src/kafka/wire/batch/recordBatch.t
 import { fetch } from "../../../../src/kafka/wire/messages/fetch.ts"
 import { deliveredBatches } from "../../../../src/mirror/sources/delivery.ts"
 import { fingerprintLastBatch } from "../../../../src/offsets/batchFingerprint.ts"
-import { fetchAndCompare, findByHeader, findByTimestamp } from "../../../../src/integrity/truncation/compareFingerprints.ts"
+import {
+  fetchAndCompare,
+  findByHeader,
+  findByTimestamp
+} from "../../../../src/integrity/truncation/compareFingerprints.ts"
 import { makeLogSampler } from "../../../../src/integrity/truncation/logSampler.ts"
 import { makeTransactionalProducer } from "../../../../src/txn/producer/transactionalProducer.ts"
 import { makeEmbedded } from "../../../kit/embedded/embedded.ts"

@@ -1,5 +1,10 @@
 import { assert, it } from "vitest"
-import { findStoredLog, type KnownLog, planEpochRecord, planProgressRecord } from "../../../../src/integrity/truncation/knownLogs.ts"
+import {
+  findStoredLog,
+  type KnownLog,
+  planEpochRecord,
+  planProgressRecord
+} from "../../../../src/integrity/truncation/knownLogs.ts"
 
 const AT = { topic: { source: "orders", sourceId: "id", target: "orders", partitions: 2 }, partition: 0 }
 const inEpoch = (epoch: number) => ({ generation: 0, epoch, end: 10, earlier: null })

@@ -1,6 +1,11 @@
 import { assert, it } from "vitest"
 import type { LogVerdict } from "../../../../src/integrity/truncation/judgeLog.ts"
-import { applyLogEvent, type LogEvent, type LogState, toInitialState } from "../../../../src/integrity/truncation/logState.ts"
+import {
+  applyLogEvent,
+  type LogEvent,
+  type LogState,
+  toInitialState
+} from "../../../../src/integrity/truncation/logState.ts"
 
 const batchUpTo = (end: number) => ({ lastOffset: end - 1, maxTimestamp: end, crc: end, count: 1 })
 const log = { generation: 0, epoch: 3, end: 10, earlier: { epoch: 2, end: 5 }, lastBatch: batchUpTo(10) }

@@ -81,7 +81,7 @@ describe("a run until caught up after a topic of the target was deleted", () => 
     () =>
       Effect.gen(function*() {
         const world = yield* makeFlowWorld({
-...NO_REFILL,
+          ...NO_REFILL,
           transforms: "route",
           "transforms.route.type": "RegexRouter",
           "transforms.route.regex": "east\\.orders",
@@ -134,7 +134,7 @@ describe("a run until caught up after a topic of the target was deleted to which
       Effect.gen(function*() {
         const path = fileURLToPath(new URL("../../../fixtures/sendsAway.ts", import.meta.url))
         const world = yield* makeFlowWorld({
-...NO_REFILL,
+          ...NO_REFILL,
           transforms: "away",
           "transforms.away.type": "module",
           "transforms.away.path": path
