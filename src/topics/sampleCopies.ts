@@ -143,14 +143,20 @@ export const sampleCopies = Effect.fnUntraced(
 /** Whether one of a target partition's last records has a key, and its original in another partition. */
 const endsWithMovedKey = Effect.fnUntraced(function*(log: PartitionLog, sources: Logs) {
   const keyed = (yield* readTail(log)).filter(({ key }) => key !== null)
-  const copies = new Set(keyed.map(fingerprint))
+  if (keyed.length === 0) return false
   const sinceMs = Math.min(...keyed.map(({ timestamp }) => Number(timestamp)))
-  const others = sources.filter(({ partition, stable, start }) => partition !== log.partition && stable > start)
-  for (const other of keyed.length === 0 ? [] : others.slice(0, SEARCHED_PARTITIONS)) {
-    const records = yield* readFrom(other, yield* findOffsetSince(other, sinceMs))
-    const original = records.find((record) => copies.has(fingerprint(record)))
-    // A producer may have sent the same record to every partition.
-    if (original !== undefined && !(yield* containsAny(sources[log.partition], [original], () => true))) return true
+  const readSince = (source: PartitionLog) =>
+    Effect.flatMap(findOffsetSince(source, sinceMs), (offset) => readFrom(source, offset))
+  const own = sources[log.partition]
+  // A producer may have sent the same record to every partition.
+  const inPlace = new Set((own === undefined ? [] : yield* readSince(own)).map(fingerprint))
+  const suspects = new Set(keyed.map(fingerprint)).difference(inPlace)
+  if (suspects.size === 0) return false
+  const others = sources.filter((source) => source !== own && source.stable > source.start)
+  for (const other of others.slice(0, SEARCHED_PARTITIONS)) {
+    const original = (yield* readSince(other)).find((record) => suspects.has(fingerprint(record)))
+    // One response may have ended before that record in its own partition.
+    if (original !== undefined && !(yield* containsAny(own, [original], () => true))) return true
   }
   return false
 })

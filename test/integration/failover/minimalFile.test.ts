@@ -11,7 +11,6 @@ import { listAlternatives } from "../../../src/flow/findings/remedy.ts"
 import { createTopic } from "../../kit/admin.ts"
 import { identityOf, readTopics } from "../../kit/auditor.ts"
 import { runCli } from "../../kit/cli.ts"
-import { compare, describeComparison } from "../../kit/compare.ts"
 import { commitOffsets, committedOffsets } from "../../kit/groups.ts"
 import { load, makeRecords } from "../../kit/loader.ts"
 import type { Config } from "../../kit/onceover.ts"
@@ -90,7 +89,11 @@ it.concurrent("a copy in which MirrorMaker 1 has moved keys is left out, and is 
   const [checked] = (JSON.parse(await onceover(1, "check", file, "--json")) as CheckReport).flows
   await followFirstRemedy(checked!.runFindings.find(({ code }) => code === "already-mirrored")!)
   await onceover(0, "run", file, "--until-caught-up")
-  const comparison = compare(await readTopics(east, [topic]), await readTopics(west, [topic]))
-  assert.strictEqual(describeComparison(comparison), "source 60, target 60")
+  const [wanted, found] = await Promise.all([east, west].map(async (cluster) => {
+    const records = (await readTopics(cluster, [topic])).toSorted((a, b) => a.partition - b.partition)
+    return records.map((record) => `${record.partition} ${identityOf(record)}`)
+  }))
+  assert.lengthOf(wanted!, 60)
+  assert.deepStrictEqual(found, wanted)
   await onceover(0, "verify", file)
 })

@@ -320,10 +320,9 @@ describe("a take-over of copies that no stored offset covers", () => {
         const world = yield* makeKilledWorld
         const grantRead = world.denyRead("trips")
         const { message } = yield* Effect.flip(world.takeOver())
-        assert.match(
-          message,
-          /for trips-\d, .* grant READ on trips on "west".* set on.already.mirrored: continue and on.target.in.use: continue$/
-        )
+        assert.match(message, /for trips-\d, .* grant READ on trips on "west".* set on.already.mirrored: continue/)
+        // Only a stored offset in the topic proves that it is MirrorMaker's.
+        assert.strictEqual(message.endsWith("and on.target.in.use: continue"), flushed !== "trips")
         assert.include((yield* world.check())!.problems, message)
         grantRead()
         yield* world.run()
