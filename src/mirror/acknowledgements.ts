@@ -118,12 +118,16 @@ const acknowledgeInTransaction = <E>(lane: LaneContext<E>): Acknowledger => ({
 export const chooseAcknowledger = <E>(lane: LaneContext<E>): Acknowledger =>
   lane.options.binding.kind === "self-acknowledging" ? acknowledgeInTransaction(lane) : acknowledgeAfterCommit(lane)
 
-const reportDiverted = <E>({ options }: LaneContext<E>, { delivery, diverted }: CompletedUnit): void => {
+const reportDiverted = <E>(
+  { options }: LaneContext<E>,
+  { delivery, diverted }: CompletedUnit,
+  wallMs: number
+): void => {
   const report = options.deadLetter === null ? options.events.skipped : options.events.deadLettered
   // The message of a user's error takes a formatted stack, so one of each class is read.
   const byCause = Map.groupBy(diverted, ({ error }) => error instanceof UserCodeError ? error.name : error.message)
   for (const same of byCause.values()) {
-    if (same[0] !== undefined) report(delivery, fromOffsets(same.map(({ offset }) => offset)), same[0].error)
+    if (same[0] !== undefined) report(delivery, fromOffsets(same.map(({ offset }) => offset)), same[0].error, wallMs)
   }
 }
 
@@ -134,7 +138,7 @@ export const acknowledgeCommitted = Effect.fnUntraced(
     const now = yield* Clock.currentTimeMillis
     events.transaction("committed")
     for (const one of completed) {
-      if (one.diverted.length > 0) reportDiverted(lane, one)
+      if (one.diverted.length > 0) reportDiverted(lane, one, now)
       if (one.unit === null) continue
       events.mirrored(one.delivery, one.unit, now)
       for (const { bytes, ownsBuffer } of one.unit.outputs) if (ownsBuffer === true) bufferPool.release(bytes.buffer)

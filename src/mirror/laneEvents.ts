@@ -28,7 +28,10 @@ export interface LaneEvents {
   /** Fires before `blocked` if a record is rejected or unreadable, so that the operator has to act. */
   readonly rejected: (delivery: Delivery, offset?: number) => void
   readonly unblocked: (delivery: Delivery) => void
-  /** Like `skipped`, this fires after the commit, once for all records of a delivery that failed with the same message. */
-  readonly deadLettered: (delivery: Delivery, offsets: RangeSet, error: Error) => void
-  readonly skipped: (delivery: Delivery, offsets: RangeSet, error: Error) => void
+  /**
+   * Like `skipped`, this fires after the commit, once for all records of a delivery that failed with the same message, or with
+   * the same class of a user's error.
+   */
+  readonly deadLettered: (delivery: Delivery, offsets: RangeSet, error: Error, wallMs: number) => void
+  readonly skipped: (delivery: Delivery, offsets: RangeSet, error: Error, wallMs: number) => void
 }

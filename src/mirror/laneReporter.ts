@@ -134,15 +134,15 @@ export const makeLaneReporter = (
       state.markNonRetriable(at)
     },
     unblocked: (delivery) => state.unblock(partitionOf(delivery), "lane"),
-    deadLettered: (delivery, offsets, error) => {
+    deadLettered: (delivery, offsets, error, wallMs) => {
       state.deadLettered += size(offsets)
-      state.leftOut.addLeftOut(delivery.topic, size(offsets), true, delivery.acquiredAtMs)
+      state.leftOut.addLeftOut(delivery.topic, size(offsets), true, wallMs)
       metrics.deadLetters(size(offsets))
       logLeftOut(delivery, offsets, "was", "sent to the dead-letter topic", error)
     },
-    skipped: (delivery, offsets, error) => {
+    skipped: (delivery, offsets, error, wallMs) => {
       state.skipped += size(offsets)
-      state.leftOut.addLeftOut(delivery.topic, size(offsets), false, delivery.acquiredAtMs)
+      state.leftOut.addLeftOut(delivery.topic, size(offsets), false, wallMs)
       metrics.recordsSkipped("error", size(offsets))
       logLeftOut(delivery, offsets, "is", "skipped (errors.tolerance is all)", error)
     }

@@ -1,5 +1,6 @@
 import { assert, describe, it } from "@effect/vitest"
 import type { FlowState } from "../../../src/flow/status/flowState.ts"
+import { LeftOutPeriods, QUIET_MINUTES } from "../../../src/flow/status/leftOut.ts"
 import type { FlowMetrics } from "../../../src/metrics/flowMetrics.ts"
 import { makeUnitWithoutOutput } from "../../../src/mirror/copy/copyUnit.ts"
 import type { LaneEvents } from "../../../src/mirror/laneEvents.ts"
@@ -34,7 +35,7 @@ const setUp = (mode = "share", effective = "exactly-once") => {
     mirrored: 0,
     skipped: 0,
     deadLettered: 0,
-    leftOut: { addLeftOut: () => {} },
+    leftOut: new LeftOutPeriods(),
     partition: () => at,
     recordMirrored: () => {},
     markNonRetriable: () => {},
@@ -90,13 +91,13 @@ describe("a lane reports", () => {
     },
     {
       what: "dead-letter records",
-      report: (events) => events.deadLettered(DELIVERY, between(0, 2), new Error()),
+      report: (events) => events.deadLettered(DELIVERY, between(0, 2), new Error(), AT_MS),
       updates: { deadLetters: [2] },
       also: { state: { deadLettered: 2 }, levels: ["warn"] }
     },
     {
       what: "skipped records",
-      report: (events) => events.skipped(DELIVERY, between(0, 2), new Error()),
+      report: (events) => events.skipped(DELIVERY, between(0, 2), new Error(), AT_MS),
       updates: { recordsSkipped: ["error", 2] },
       also: { state: { skipped: 2 }, levels: ["warn"] }
     },
@@ -118,6 +119,19 @@ describe("a lane reports", () => {
     assert.deepStrictEqual(world.updates, updates)
     assertFields(world, also)
   })
+
+  it.each(["deadLettered", "skipped"] as const)(
+    "records as being left out, however long ago it fetched them (%s)",
+    (fate) => {
+      const { events, state } = setUp()
+      const wallMs = AT_MS + 2 * QUIET_MINUTES * 60_000
+      events[fate](DELIVERY, between(0, 5), new Error(), wallMs)
+      assert.deepStrictEqual(state.leftOut.list(wallMs).map(({ records, sinceMs }) => [records, sinceMs]), [[
+        5,
+        wallMs
+      ]])
+    }
+  )
 
   it("a redelivery as a warning if it duplicates records", () => {
     const { events, levels } = setUp("share", "at-least-once")
