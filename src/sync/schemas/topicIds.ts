@@ -81,6 +81,12 @@ export class PartIds {
     return this.omissions.has("ambiguous") && !this.#hasMisfitLong && this.plainLongs.size === 0
   }
 
+  /** A subject has appeared, or is no longer hidden, so payloads of 8 bytes are serialized data too. */
+  forgetLongs(): void {
+    this.plainLongs.clear()
+    for (const [id, doubt] of this.doubts) if (doubt.isLongAmbiguous) this.doubts.delete(id)
+  }
+
   /** Whether a payload carries the id that it starts with. */
   accepts(id: SchemaId, doubt: Doubt, body: Buffer, isLong: boolean): boolean {
     if (!doubt.fits(body)) {
@@ -152,12 +158,13 @@ export class TopicIds {
     function*(this: TopicIds, candidates: Iterable<SchemaIdCandidate>) {
       const topic = this.#topic
       const subjects = yield* this.#copier.readTopicSubjects(topic)
+      // In both parts, because what was taken for a long is never a candidate again.
+      for (const ids of [this.key, this.value]) if (findCertainForms(topic, ids, subjects).long) ids.forgetLongs()
       const verdicts = new Map<string, Verdict>()
       for (const [part, all] of Map.groupBy(candidates, (one) => one.part)) {
         const ids = this[part]
         const certain = findCertainForms(topic, ids, subjects)
-        if (certain.long || ids.plainLongs.size > MAX_PLAIN_LONGS) ids.plainLongs.clear()
-        if (certain.long) { for (const [id, doubt] of ids.doubts) if (doubt.isLongAmbiguous) ids.doubts.delete(id) }
+        if (ids.plainLongs.size > MAX_PLAIN_LONGS) ids.plainLongs.clear()
         const large = new Set(
           all.filter(({ form, id }) => !certain[form] && form !== "header" && Number(id) >= LARGE_ID)
         )

@@ -57,6 +57,20 @@ describe.concurrent("a subject that ACLs hide", () => {
       assert.deepStrictEqual(world.records("east.a").map(({ value }) => value), values)
     }))
 
+  it.live("has its ids translated in keys of 8 bytes too, once the grant has let a value pass", () =>
+    Effect.gen(function*() {
+      const world = yield* makeKarapaceWorld(/^open-/)
+      const key = framed(world.from.add("a-key", schema("Key")).id, "\x04ab")
+      world.write("a", [{ key }])
+      yield* world.run
+      yield* world.untilCount("east.a", 1)
+      world.from.readable = /./
+      world.write("a", [{ key, value: framed(world.id, TEXT) }])
+      yield* world.untilCount("east.a", 2)
+      const copy = world.records("east.a")[1]
+      assert.deepStrictEqual([world.nameOf(copy?.key), world.nameOf(copy?.value)], ["Key", "Hidden"])
+    }))
+
   it.live("fails verify and promote if its ids were copied unchanged, also after the grant", () =>
     Effect.gen(function*() {
       const world = yield* makeKarapaceWorld(/^open-/)
