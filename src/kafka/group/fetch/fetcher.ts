@@ -236,7 +236,8 @@ const fetchOnce = (
     for (const { state } of requested) state.inFlight = true
     const { purpose, requestTimeoutMs, settings } = shared
     const request = {
-      maxWaitMs: pace.stretch(settings.fetchMaxWaitMs),
+      // With a higher fetch.min.bytes, the broker holds a lone record for the whole wait.
+      maxWaitMs: settings.fetchMinBytes > 1 ? settings.fetchMaxWaitMs : pace.stretch(settings.fetchMaxWaitMs),
       minBytes: settings.fetchMinBytes,
       maxBytes,
       isolationLevel: settings.readCommitted ? 1 : 0,
