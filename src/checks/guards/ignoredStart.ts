@@ -4,6 +4,7 @@
  */
 import { Effect } from "effect"
 import { startOf } from "../../config/flowStart.ts"
+import { isFailoverDisabled } from "../../config/purpose.ts"
 import { aboutFlow, makeFinding } from "../../flow/findings/finding.ts"
 import { fetchStartedOffsets } from "../../kafka/admin/groupOffsets.ts"
 import { listAllGroups } from "../../kafka/admin/groups.ts"
@@ -14,7 +15,8 @@ import { type Guard, NO_FINDINGS } from "./guard.ts"
 import { readHistory } from "../../flow/state/topicHistory.ts"
 
 const SKIP_BACKLOG = "To skip the waiting records, stop the flow, and give it both a new name and a new group.id. " +
-  "The target keeps its copies, so promote later reports the skipped records, and needs --allow differences"
+  "The target keeps its copies"
+const AT_PROMOTE = ", so promote later reports the skipped records, and needs --allow differences"
 
 export const ignoredStart: Guard = {
   task: "start position",
@@ -33,8 +35,7 @@ export const ignoredStart: Guard = {
     const message = `group ${flow.groupId} is new, but auto.offset.reset and topic.start do not apply to ${
       listTopics(begun.map((topic) => topic.source))
     }: flow ${flow.name} has stored an earlier start, and skips no record after it`
-    return {
-      findings: [makeFinding("start-ignored", aboutFlow(flow.name), message, { remedies: [{ text: SKIP_BACKLOG }] })]
-    }
+    const text = isFailoverDisabled(flow) ? SKIP_BACKLOG : SKIP_BACKLOG + AT_PROMOTE
+    return { findings: [makeFinding("start-ignored", aboutFlow(flow.name), message, { remedies: [{ text }] })] }
   })
 }

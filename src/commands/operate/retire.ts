@@ -4,6 +4,7 @@
  */
 import { Effect } from "effect"
 import { inStep } from "../progress.ts"
+import { isFailoverDisabled } from "../../config/purpose.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
 import { type CommandError, refuse } from "../../flow/commands/sender.ts"
 import type { JudgedFinding } from "../../flow/findings/verdict.ts"
@@ -34,9 +35,9 @@ const findUnpromoted = ({ file, flow, pending }: TopicSnapshot): ReadonlyArray<F
   const written = `records that were written to ${listTopics(topics)} since the flow last caught up`
   const message = `${written} will stay on "${flow.source}" only`
   const command = makeCommand("promote", file, { flow: (flow.reverses ?? flow).name, to: flow.target })
-  const remedies = flow.isFailoverEnabled
-    ? [{ text: `If the clients are to move to "${flow.target}", then before you retire the flow`, command }]
-    : [{ text: `If "${flow.target}" needs them, stop their producers, and let the flow catch up before you retire it` }]
+  const remedies = isFailoverDisabled(flow)
+    ? [{ text: `If "${flow.target}" needs them, stop their producers, and let the flow catch up before you retire it` }]
+    : [{ text: `If the clients are to move to "${flow.target}", then before you retire the flow`, command }]
   return [makeFinding("retired-unpromoted", aboutFlow(flow.name), message, { remedies })]
 }
 

@@ -64,16 +64,19 @@ describe.each(["share", "consumer"])("an idle flow in %s mode", (mode) => {
     }))
 })
 
-itVirtual("an idle flow holds a record no longer than fetch.max.wait.ms for fetch.min.bytes", () =>
-  Effect.gen(function*() {
-    const world = yield* startIdle({ "group.protocol": "consumer", "consumer.override.fetch.min.bytes": 100_000 })
-    for (const [n, value] of ["b", "c", "d"].entries()) {
-      world.append("sales", 1, value)
-      yield* Effect.sleep("1300 millis")
-      assert.lengthOf(world.values("east.sales"), n + 2)
-      yield* Effect.sleep(SETTLE)
-    }
-  }))
+itVirtual(
+  "an idle flow holds a record no longer than fetch.max.wait.ms for fetch.min.bytes",
+  () =>
+    Effect.gen(function*() {
+      const world = yield* startIdle({ "group.protocol": "consumer", "consumer.override.fetch.min.bytes": 100_000 })
+      for (const [n, value] of ["b", "c", "d"].entries()) {
+        world.append("sales", 1, value)
+        yield* Effect.sleep("1300 millis")
+        assert.lengthOf(world.values("east.sales"), n + 2)
+        yield* Effect.sleep(SETTLE)
+      }
+    })
+)
 
 itVirtual("an idle flow obeys a pause", () =>
   Effect.gen(function*() {
