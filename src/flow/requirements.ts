@@ -54,10 +54,11 @@ import { makeAdvisedError } from "./findings/remedy.ts"
 type Feature = "share-mode" | "transactions"
 
 /** A group keeps its type, so the share group's id cannot be used again. */
-export const USE_CONSUMER_MODE: Remedy = {
-  text:
-    "To read through a consumer group, set group.protocol: consumer, and a new group.id if the flow has run in share mode"
-}
+export const CONSUMER_MODE_SETTINGS =
+  "group.protocol: consumer, and a new group.id if the flow has run in share mode. " +
+  "An at-least-once flow then starts again at its auto.offset.reset, and not where it was"
+
+export const USE_CONSUMER_MODE: Remedy = { text: `To read through a consumer group, set ${CONSUMER_MODE_SETTINGS}` }
 
 const WITHOUT_FEATURE: Readonly<Record<Feature, Remedy>> = {
   "share-mode": { text: "To mirror without share groups, set group.protocol: consumer" },

@@ -1,5 +1,5 @@
 /** The flow's periodic tasks that sync topic configs, ACLs and deletions. Only the leader process runs them. */
-import { Effect } from "effect"
+import { Effect, Result } from "effect"
 import { isDenied } from "../kafka/wire/denied.ts"
 import { copiesAll } from "../sync/acls/aclState.ts"
 import { needsAclSync, syncAcls } from "../sync/acls/aclSync.ts"
@@ -10,7 +10,7 @@ import { syncDeadLetterRetention } from "../sync/configs/deadLetterRetention.ts"
 import { makeDeleteSync } from "../sync/configs/deletions.ts"
 import { readConfigHistories } from "../sync/configs/configHistory.ts"
 import { syncTopicConfigs } from "../sync/configs/configSync.ts"
-import type { ControlTask, OnProblems } from "../flow/control/tasks.ts"
+import { type ControlTask, type OnProblems, toFailure } from "../flow/control/tasks.ts"
 import type { ConnectedFlow } from "../topics/connectedFlow.ts"
 import type { FlowTopics } from "../topics/flowTopics.ts"
 import { type ManagedTargets, findManagedTargets } from "../topics/managedTargets.ts"
@@ -80,7 +80,8 @@ const makeConfigTask = (parts: ControlParts): ControlTask => {
     return {
       ...report,
       changed: report.changed + deadLetters.changed,
-      problems: [...report.problems, ...deadLetters.problems]
+      problems: [...report.problems, ...deadLetters.problems],
+      notes: [...report.notes, ...merged.notes]
     }
   })
   return {
@@ -104,17 +105,25 @@ const makeAclTask = (parts: ControlParts): ControlTask => {
   return { name: "acls", intervalMs: flow.control.syncAclsIntervalMs, pass }
 }
 
-/** Also runs without the ACL sync. A failed request is left to the next check, because the other tasks report an outage. */
+/** A failed check is repeated several times within the grace period of its problem, so that only a lasting failure is reported. */
+const PROTECTION_RETRY_MS = 15_000
+
+/** Also runs without the ACL sync. */
 export const watchProtection =
   (parts: Pick<ControlParts, "clusters" | "config" | "controlLog" | "flow" | "log" | "topics">) =>
   (onProblems: OnProblems): Effect.Effect<never> =>
-    Effect.forever(Effect.gen(function*() {
-      const { flow, log, topics } = parts
-      const { next } = topics.changed
-      const report = protectOwnTopics(parts, topics.list, log)
-      yield* Effect.ignore(Effect.flatMap(report, ({ problems }) => onProblems(problems)))
-      yield* Effect.raceFirst(Effect.sleep(flow.control.syncAclsIntervalMs), next)
-    }))
+    Effect.gen(function*() {
+      const { flow: { control: { syncAclsIntervalMs } }, log, topics } = parts
+      let open: ReadonlyArray<string> = []
+      while (true) {
+        const { next } = topics.changed
+        const result = yield* Effect.result(protectOwnTopics(parts, topics.list, log))
+        if (Result.isSuccess(result)) open = result.success.problems
+        yield* onProblems(Result.isSuccess(result) ? open : [...open, toFailure(result.failure)])
+        const waitMs = Result.isSuccess(result) ? syncAclsIntervalMs : Math.min(syncAclsIntervalMs, PROTECTION_RETRY_MS)
+        yield* Effect.raceFirst(Effect.sleep(waitMs), next)
+      }
+    })
 
 const makeDeletionTask = (parts: ControlParts): ControlTask => {
   const { clusters, controlLog, flow, follower, log, naming, selectIntact, topics } = parts

@@ -31,7 +31,7 @@ import {
   NEXT_STEP,
   type Remedy
 } from "../flow/findings/finding.ts"
-import { USE_CONSUMER_MODE } from "../flow/requirements.ts"
+import { CONSUMER_MODE_SETTINGS, USE_CONSUMER_MODE } from "../flow/requirements.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { UNNAMED_PRINCIPAL } from "../kafka/wire/security/principal.ts"
@@ -102,9 +102,7 @@ export const refuseWithoutBinding = (flow: ResolvedFlow, clusters: FlowClusters,
     ...choice.denied.includes("kip-1289") ? allowTransactions(flow, clusters.source) : []
   ]
   // Without the ACLs, share mode would be refused under at-least-once too.
-  const mode = flow.groupProtocol.value === "share"
-    ? " and group.protocol: consumer, and a new group.id if the flow has run in share mode"
-    : ""
+  const mode = flow.groupProtocol.value === "share" ? ` and ${CONSUMER_MODE_SETTINGS}` : ""
   const fallBack = {
     text: `To mirror without them, which can duplicate records, set exactly.once.fallback: at-least-once${mode}`
   }

@@ -86,14 +86,17 @@ const lift = (config: SourceConfig): SourceConfig => ({ ...config, value: "-1", 
  * That is usually the most generous value. But under any size limit, a busy source would push out the records of a quiet one. And if
  * one source only compacts and another does not, the topic may neither compact nor expire its records.
  */
-const widenLimits = (topics: ReadonlyArray<ReadonlyArray<DescribedConfig>>): ReadonlyArray<SourceConfig> => {
+const widenLimits = (
+  topics: ReadonlyArray<ReadonlyArray<DescribedConfig>>,
+  liftsSize = true
+): ReadonlyArray<SourceConfig> => {
   const byName = Map.groupBy(topics.flat().filter(({ name }) => TOPIC_LIMITS.has(name)), ({ name }) => name)
   const findWidest = (name: string) =>
     byName.get(name)?.find(({ value }, _, all) => !all.some((other) => isStricter(name, value, other.value)))
   const keepsAll = byName.has(CLEANUP_POLICY) && findWidest(CLEANUP_POLICY) === undefined
   return [...byName].flatMap(([name, [first]]): ReadonlyArray<SourceConfig> => {
     if (first === undefined) return []
-    if (name === "retention.bytes" || (name === "retention.ms" && keepsAll)) return [lift(first)]
+    if ((name === "retention.bytes" && liftsSize) || (name === "retention.ms" && keepsAll)) return [lift(first)]
     return [{ ...findWidest(name) ?? { ...first, value: "delete" }, isMinimum: true }]
   })
 }
@@ -119,13 +122,17 @@ export const mergeConfigs = (
   return { common, conflicting }
 }
 
-/** For a target topic with further sources (mergedTargets.ts). Its present limits cover those, so it counts as one more source. */
+/**
+ * For a target topic with further sources (mergedTargets.ts). Its present limits cover those, so it counts as one more source.
+ * It keeps a size limit unless such a source is known to exist.
+ */
 export const mergeWithTarget = (
   source: ReadonlyArray<SourceConfig>,
-  target: ReadonlyArray<DescribedConfig>
+  target: ReadonlyArray<DescribedConfig>,
+  isKnown: boolean
 ): ReadonlyArray<SourceConfig> => [
   ...source.filter(({ name }) => !TOPIC_LIMITS.has(name)),
-  ...widenLimits([source, target])
+  ...widenLimits([source, target], isKnown)
 ]
 
 /** Whether the target takes the source's value as it is. */

@@ -5,6 +5,7 @@
  * No flow knows all sources of such a topic. So each one raises the topic's limits to those of its own sources, and none lowers them.
  */
 import { Effect } from "effect"
+import type { UnreadFlow } from "../flow/control/otherControlTopics.ts"
 import type { ControlRecord, ControlRecords } from "../flow/control/recordKind.ts"
 import { findTopics } from "../kafka/admin/findTopics.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
@@ -18,15 +19,22 @@ import { listChosenRoutes, listStoredRoutes } from "../flow/state/routes.ts"
 import type { TargetRef } from "../flow/state/topicRecords.ts"
 import { readIdentities } from "../flow/state/identities.ts"
 import { readHistory } from "../flow/state/topicHistory.ts"
+import { listTopics } from "../util/plural.ts"
 
-/** "managed": the flow also syncs the topic's other configs. "joined": it only raises the limits. */
-export type MergedRole = "managed" | "joined"
+/**
+ * - managed: the flow also syncs the topic's other configs.
+ * - joined: it only raises the limits.
+ * - unknown: it manages the topic, and a flow whose control topic it cannot read may write there too.
+ */
+export type MergedRole = "managed" | "joined" | "unknown"
 
 export interface MergedTargets {
   /** By target topic. */
   readonly roles: ReadonlyMap<string, MergedRole>
   /** Another flow's records outlast its control topic, so the sync stores what it has found. */
   readonly records: ReadonlyArray<ControlRecord>
+  /** Names the topics whose role is unknown. */
+  readonly notes: ReadonlyArray<string>
 }
 
 export interface MergeCandidates {
@@ -55,6 +63,13 @@ const isOwnedBy = (writer: OtherRoute, target: TargetRef, routes: ReadonlyArray<
   return ownership?.isCreated === true || (ownership?.use === "owned" && !routes.some(isRerouted))
 }
 
+/**
+ * Why another source of the route's target topic cannot be ruled out. A name with the source's prefix has only one. A principal with
+ * minimal ACLs sees no other control topic, so hidden ones count only for a topic that a transform routes to.
+ */
+const findUnreadWriter = (route: MirroredTopic, unread: ReadonlyArray<UnreadFlow>): UnreadFlow | undefined =>
+  unread.find(({ cause }) => isRerouted(route) || (route.target === route.source && cause !== "hidden"))
+
 export const findMergedTargets = Effect.fnUntraced(function*(
   flow: string,
   target: Cluster,
@@ -62,8 +77,8 @@ export const findMergedTargets = Effect.fnUntraced(function*(
   { managed, others = [] }: MergeCandidates
 ): Effect.fn.Return<MergedTargets, WireError> {
   const byTarget = Map.groupBy([...managed, ...others], (route) => route.target)
-  if (byTarget.size === 0) return { roles: new Map(), records: [] }
-  const otherFlows = yield* readOtherFlows(target, { except: [flow] })
+  if (byTarget.size === 0) return { roles: new Map(), records: [], notes: [] }
+  const otherFlows = yield* readOtherFlows(target, { except: [flow], countsHidden: managed.some(isRerouted) })
   const listWriters = (name: string): ReadonlyArray<OtherRoute> =>
     otherFlows.routes.get(name)?.filter(({ isPromoted, sourceId }) =>
       !isPromoted && !(isTopicId(sourceId) && byTarget.get(name)?.some((route) => route.sourceId === sourceId))
@@ -95,5 +110,18 @@ export const findMergedTargets = Effect.fnUntraced(function*(
     if (hasWriter && !isStored) found.push(planMergedTarget(topic))
     if (hasWriter || isStored || hasDeparted || isNamed) roles.set(name, isManaged ? "managed" : "joined")
   }
-  return { roles, records: found }
+  const doubtful = Map.groupBy(
+    managed.filter((route) => !roles.has(route.target)),
+    (route) => findUnreadWriter(route, otherFlows.unread)
+  )
+  const notes: Array<string> = []
+  for (const [unread, routes] of doubtful) {
+    if (unread === undefined) continue
+    const names = [...new Set(routes.map((route) => route.target))]
+    for (const name of names) roles.set(name, "unknown")
+    notes.push(
+      `the retention of ${listTopics(names)} is not lowered, because another flow may write there: ${unread.reason}`
+    )
+  }
+  return { roles, records: found, notes }
 })

@@ -47,7 +47,7 @@ const EMPTY_REPORT: TaskReport = { changed: 0, problems: [], notes: [] }
 
 const toProblem = (message: TaskMessage): FlowProblem => typeof message === "string" ? { message } : message
 
-const toFailure = (error: TaskError): FlowProblem => ({ message: error.message, cause: findCause(error) })
+export const toFailure = (error: TaskError): FlowProblem => ({ message: error.message, cause: findCause(error) })
 
 export const toTaskOwner = (name: string): ProblemOwner => ({
   name,

@@ -26,7 +26,7 @@ import { AclError, awaitAcls, changeAcls, fetchAcls } from "./aclRequests.ts"
 import { missingOnCluster } from "./missingAcls.ts"
 import { makeMirrorAcls, makeOpenFilter } from "./openTarget.ts"
 import { listMirrorPrincipals } from "./principals.ts"
-import { mayBeOpenByDefault } from "./resources.ts"
+import { mayBeOpenByDefault, mayDescribeAnyTopic } from "./resources.ts"
 import type { AclRoute } from "./topicCopies.ts"
 
 type ProtectedFlow = Pick<ConnectedFlow, "clusters" | "config" | "controlLog" | "flow">
@@ -62,6 +62,8 @@ const readExposure = Effect.fnUntraced(function*(
   if (listed === null) return null
   const onTarget = listed === "denied" ? [] : listed
   if (!(yield* mayBeOpenByDefault(targetAdmin, onTarget))) return null
+  // Without the list, a grant on every group looks like an open cluster.
+  if (listed === "denied" && !(yield* mayDescribeAnyTopic(targetAdmin))) return null
   const acls = yield* listAcls(source)
   if (acls === null) return null
   const isOpenOnTarget = makeOpenFilter({ acls: onTarget, mayBeOpen: true })
@@ -107,7 +109,12 @@ const protect = Effect.fnUntraced(
 /** Completes "TOPIC ...". */
 const explain = ({ flow }: ProtectedFlow, { isAssumed }: Exposure, topics: ReadonlyArray<string>, why: string) =>
   `may be open to every principal, because "${flow.target}" may set allow.everyone.if.no.acl.found, and onceover cannot protect it: ${why}. ` +
-  `Allow the mirror's principal ALL on ${listTopics(topics)} there${isAssumed ? ", and DESCRIBE on the cluster" : ""}`
+  `Allow the mirror's principal ALL on ${listTopics(topics)} there${
+    isAssumed ? ", and DESCRIBE on the cluster" : ""
+  }. ` +
+  `If that config is not true, ${
+    isAssumed ? "DESCRIBE on the cluster is enough" : "allow it ALL on the topic name *, which covers later topics too"
+  }`
 
 /** Call before the topics are created. Returns those that must not be, each with the reason. */
 export const protectNewTopics = Effect.fnUntraced(function*(

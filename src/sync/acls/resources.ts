@@ -104,6 +104,16 @@ const PROBE_GROUP = toLiteral(GROUP_RESOURCE, "~onceover-has-no-acl")
 const PROBE_TOPIC = toLiteral(TOPIC_RESOURCE, "-onceover-has-no-acl")
 
 /**
+ * Whether the mirror may describe a topic that no ACL names. If not, no topic is open to everyone: either the cluster is closed by
+ * default, or an ACL for the name * covers them all.
+ */
+export const mayDescribeAnyTopic = (cluster: Cluster) =>
+  Effect.map(
+    readTopicOperations(cluster, [PROBE_TOPIC.resourceName]),
+    (found) => found.every(({ operations }) => operations !== null)
+  )
+
+/**
  * Whether resources without ACLs may be open to everyone. Brokers hide the setting's value, so this asks what the mirror
  * may do with a group or topic that has no ACL. For a super user, only the setting's absence proves anything.
  */
@@ -120,12 +130,7 @@ export const mayBeOpenByDefault = Effect.fnUntraced(function*(cluster: Cluster, 
     configs.success.some(({ name, value }) => name === ALLOW_EVERYONE && value !== "false")
   if (Result.isSuccess(configs) && !isSet) return false
   const hasAcl = (probe: ResourcePattern): boolean => acls.some((acl) => coversPattern(acl, probe))
-  if (hasAcl(PROBE_GROUP)) {
-    if (hasAcl(PROBE_TOPIC)) return isSet
-    return (yield* readTopicOperations(cluster, [PROBE_TOPIC.resourceName])).every(({ operations }) =>
-      operations !== null
-    )
-  }
+  if (hasAcl(PROBE_GROUP)) return hasAcl(PROBE_TOPIC) ? isSet : yield* mayDescribeAnyTopic(cluster)
   // A mirror that cannot list the ACLs may have been granted READ on every group, but hardly DELETE.
   return yield* readGroupOperations(cluster, PROBE_GROUP.resourceName).pipe(
     Effect.map((operations) => typeof operations === "number" && allows(operations, toOperation("DELETE"))),

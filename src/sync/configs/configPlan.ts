@@ -116,7 +116,7 @@ const describePairs = Effect.fnUntraced(function*({ merged, source, targetAdmin,
     const role = merged?.get(topic)
     const onSource = mergeConfigs(read).common.filter(({ name }) => role !== "joined" || TOPIC_LIMITS.has(name))
     const onTarget = ofTarget.settings
-    const followed = role === undefined ? onSource : mergeWithTarget(onSource, onTarget)
+    const followed = role === undefined ? onSource : mergeWithTarget(onSource, onTarget, role !== "unknown")
     described.push({ topic, onSource, onTarget, followed })
   }
   return { described, unreadable }

@@ -78,6 +78,8 @@ export class EmbeddedAcls {
   readonly quotas: Array<ClientQuota> = []
   /** allow.everyone.if.no.acl.found */
   isOpenByDefault = false
+  /** The error code of DescribeAcls. */
+  listingError = 0
   /** The error code for creating or deleting this ACL. Unless it is 0, nothing changes. */
   reject: (acl: Acl) => number = () => 0
 
@@ -122,7 +124,11 @@ export const installAcls = ({ driver: { engine }, state }: Embedded): EmbeddedAc
       }
       return { results: [{ ...OK, ...resource, configs: [ALLOW_EVERYONE] }] }
     }),
-    handler(describeAcls, () => ({ ...OK, resources: acls.list().map((acl) => ({ ...acl, acls: [acl] })) })),
+    handler(describeAcls, () => ({
+      ...OK,
+      errorCode: acls.listingError,
+      resources: acls.listingError === 0 ? acls.list().map((acl) => ({ ...acl, acls: [acl] })) : []
+    })),
     handler(createAcls, ({ request }) => ({
       results: request.creations.map(({ resourcePatternType, ...acl }) =>
         acls.change("add", { ...acl, patternType: resourcePatternType })

@@ -63,6 +63,7 @@ itVirtual("share mode without the ledger needs the offset map", () =>
   Effect.gen(function*() {
     const world = yield* makeWorld
     yield* assertRefused(world, { ...AT_LEAST_ONCE, "offset.map.enabled": false }, /Set offset.map.enabled: true/)
+    assert.include(world.lines.at(-1), "An at-least-once flow then starts again at its auto.offset.reset")
     yield* assertMirrored(world, AT_LEAST_ONCE)
   }))
 

@@ -2,6 +2,7 @@
 import { assert, describe } from "@effect/vitest"
 import { Effect } from "effect"
 import type { Plain } from "../../kit/configFile.ts"
+import { denyTopics } from "../../kit/embedded/denyTopics.ts"
 import { settingOf } from "../../kit/embedded/model/settings.ts"
 import { itVirtual } from "../../kit/virtualTime.ts"
 import { type FlowWorld, makeFlowWorld } from "../service/flowWorld.ts"
@@ -66,6 +67,25 @@ describe("a topic that two flows write", () => {
       yield* purge
       assert.deepStrictEqual(configs(world, "retention.ms"), [MONTH])
     }))
+
+  itVirtual(
+    "keeps its limits while the other flows' control topics are denied",
+    () =>
+      Effect.gen(function*() {
+        const { mirror, purge, world } = yield* makeWorld(
+          { "retention.ms": MONTH, "retention.bytes": "1000000000" },
+          {}
+        )
+        const denied = denyTopics(world.west)
+        yield* mirror()
+        denied.add("__onceover_control_any-other-flow")
+        yield* world.run
+        yield* purge
+        assert.deepStrictEqual(configs(world, "retention.ms", "retention.bytes"), [MONTH, "1000000000"])
+        denied.clear()
+        yield* world.until("the lower retention", () => configs(world, "retention.ms")[0] === "600000")
+      })
+  )
 
   itVirtual("neither compacts nor expires records if only one source is compacted", () =>
     Effect.gen(function*() {

@@ -1,8 +1,9 @@
 /** Both clusters have allow.everyone.if.no.acl.found=true. The mirror is User:ANONYMOUS. */
 import { assert, describe } from "@effect/vitest"
 import { Effect } from "effect"
-import { CLUSTER_AUTHORIZATION_FAILED } from "../../../../src/kafka/wire/protocol/errorCodes.ts"
+import { CLUSTER_AUTHORIZATION_FAILED, REQUEST_TIMED_OUT } from "../../../../src/kafka/wire/protocol/errorCodes.ts"
 import type { Plain } from "../../../kit/configFile.ts"
+import { denyTopics } from "../../../kit/embedded/denyTopics.ts"
 import { makeAccessWorld, runAclCommand } from "./accessWorld.ts"
 import { itVirtual } from "../../../kit/virtualTime.ts"
 
@@ -202,6 +203,34 @@ describe("with default settings, on a target that is open by default", () => {
       yield* clusters.run
       yield* clusters.until("the report", () => clusters.lines.some((line) => line.includes("topic dead may be open")))
       assert.include(readers("dead"), "outsider")
+    }))
+
+  itVirtual.each([true, false])(
+    "a mirror that may not list the ACLs creates a copy only if topics are closed to it (%s)",
+    (isClosed) =>
+      Effect.gen(function*() {
+        const { clusters, west } = yield* makeWorld({}, PREFIX)
+        west.listingError = CLUSTER_AUTHORIZATION_FAILED
+        west.reject = () => CLUSTER_AUTHORIZATION_FAILED
+        if (isClosed) denyTopics(clusters.west).add("-onceover-has-no-acl")
+        yield* clusters.run
+        const isWaiting = () => clusters.lines.some((line) => line.includes("DESCRIBE on the cluster is enough"))
+        yield* clusters.until("the decision", () => isWaiting() || clusters.values("orders").length > 0)
+        assert.deepStrictEqual([clusters.west.state.topics.has("orders"), isWaiting()], [isClosed, !isClosed])
+      })
+  )
+
+  itVirtual("a check of the protection that keeps failing is reported", () =>
+    Effect.gen(function*() {
+      const { clusters, west } = yield* makeWorld(
+        { "failover.enabled": false, "sync.topic.acls.interval.seconds": 1 },
+        PREFIX
+      )
+      yield* clusters.run
+      yield* clusters.until("the copy", () => clusters.values("orders").length > 0)
+      west.listingError = REQUEST_TIMED_OUT
+      yield* Effect.sleep("5 minutes")
+      assert.match(clusters.lines.join("\n"), /Warn.*DescribeAcls/)
     }))
 
   itVirtual("a flow whose ACL sync is turned off creates no ACL", () =>
