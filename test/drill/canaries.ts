@@ -284,7 +284,7 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
   "passes-a-masked-field": {
     invariant: 6,
     file: "mirror/transforms/maskJson.ts",
-    find: /value: maskDocument\(value, tree, masking\)/,
+    find: /value: writer\.mask\(value, start, .*, matches\)/,
     replace: "value",
     script: "masked-records"
   },
@@ -325,8 +325,8 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
   },
   "takes-every-target-topic-for-its-own": {
     invariant: 19,
-    file: "topics/ownership.ts",
-    find: /if \(examined !== null\) return examined/,
+    file: "flow/state/ownership.ts",
+    find: /if \(examined === null\) return isEarlierCopy\(target\) \? OWNED : null/,
     replace: "return OWNED",
     script: "namesake-of-a-live-topic"
   },

@@ -98,23 +98,23 @@ export const MUTATIONS: Readonly<Record<string, Mutations>> = {
   // Aborts with EndTxn although a Produce may still arrive. Duplicates, or a transaction that stays open.
   W26: patch(PRODUCER, /added !== undefined &&/, "false &&"),
   // Takes every offset that the share group has passed for mirrored. Loss without the ledger.
-  U1: patch("../../repair/backlog.ts", /if \(this\.#awaitsRestart\(at\)\) return/, "if (true) return"),
+  U1: patch("../../progress/repair/backlog.ts", /if \(this\.#awaitsRestart\(at\)\) return/, "if (true) return"),
   // Commits a KIP-1289 repair without reading the offset map again. Duplicates.
   U2: patch("../kip1289Repair.ts", /isOvertaken \|\|=/, "isOvertaken &&="),
   // Takes any last batch of the target for its own, and so continues after a foreign record. Loss.
-  E1: patch("../../equal/targetLogs.ts", /last === null \|\| isEqual\(last\)/, "true"),
+  E1: patch("../../integrity/equal/targetLogs.ts", /last === null \|\| isEqual\(last\)/, "true"),
   // Writes after an idle period without reading the target's end. Shifted.
-  E1b: patch("../../equal/append.ts", /yield\* owned\.confirmEnds\(open\)/, ""),
+  E1b: patch("../../integrity/equal/append.ts", /yield\* owned\.confirmEnds\(open\)/, ""),
   // Sends several batches at once although the broker may have no producer state. Shifted.
-  E2: patch("../../equal/append.ts", /const hasState =/, "$& true ||"),
+  E2: patch("../../integrity/equal/append.ts", /const hasState =/, "$& true ||"),
   // Uses a producer id of its own in each process. Shifted, or blocked.
   E2b: patch(
-    "../../equal/append.ts",
+    "../../integrity/equal/append.ts",
     /const \{ producerId \} = options/,
     "const producerId = parseInt(options.purpose.replace(/\\D/g, \"\"))"
   ),
   // Does not check where a batch has landed. Loss.
-  E3: patch("../../equal/append.ts", /response\.baseOffset !== offset/, "false")
+  E3: patch("../../integrity/equal/append.ts", /response\.baseOffset !== offset/, "false")
 }
 
 export const mutationsOf = (name: string): Mutations => {

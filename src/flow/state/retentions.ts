@@ -59,7 +59,7 @@ export const readRetentions = (records: ControlRecords, { sourceId, target }: Ro
   }
 }
 
-/** Null: the source keeps its records for good. */
+/** Null: the source has no retention limit. */
 export const planSeenRetention = ({ sourceId, target }: RouteKey, seen: SeenRetention | null): ControlRecord =>
   seen === null ? SeenRetentionRecord.tombstone([target, sourceId]) : SeenRetentionRecord.make([target, sourceId], seen)
 
