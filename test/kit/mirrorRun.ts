@@ -130,7 +130,9 @@ export const untilBlocked = (
 ): Promise<unknown> =>
   until(async () => {
     const found = await partitionOf(mirror, topic, partition)
-    return found?.state === "blocked" && (reason === undefined || reason.test(found.reason ?? ""))
+    // The status also has the partitions that are blocked in other processes.
+    const isBlockedHere = found?.state === "blocked" && found.blockedIn === undefined
+    return isBlockedHere && (reason === undefined || reason.test(found.reason ?? ""))
   }, {
     timeoutMs,
     what: () =>

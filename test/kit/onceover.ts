@@ -64,6 +64,8 @@ export interface FlowState {
     readonly lag: number | null
     readonly state: string
     readonly reason: string | null
+    /** The other process in which it is blocked. */
+    readonly blockedIn?: string
   }>
 }
 

@@ -102,7 +102,8 @@ describe("a share group", () => {
     await feed.more(300)
     await load(source, [record])
     await untilBlocked(victim, stuck, 0)
-    const survivor = await running(flow)
+    // Its status has the victim's blocked partition too, so it does not report the flow as running.
+    const survivor = await start(flow)
     await working(survivor, "onceover_records_acknowledged_total")
     await victim.kill("SIGKILL")
     await untilBlocked(survivor, stuck, 0)
