@@ -55,6 +55,8 @@ const writeFlow = (folder: string, clusters: Plain, settings: Plain) => {
     "group.protocol": "consumer",
     "replication.policy": "identity",
     "tasks.max": 1,
+    // The tests share clusters, so the risks that one of them leaves must not stop another's commands.
+    "failover.strict": false,
     ...settings
   }
   writeFileSync(file, JSON.stringify({ clusters, flows: [flow], http: { listen: false }, log: { level: "error" } }))

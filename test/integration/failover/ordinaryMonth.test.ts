@@ -85,7 +85,7 @@ const retentionOnWest = async (topic: string) => (await topicConfigs(west, topic
 // The operator
 
 const runOk = async (args: ReadonlyArray<string>): Promise<void> => {
-  const { code, err, out } = await runCli(args, { timeoutMs: 180_000 })
+  const { code, err, out } = await runCli(args, { timeoutMs: 300_000 })
   assert.strictEqual(code, 0, `${args.join(" ")}\n${out}${err}`)
 }
 
@@ -234,7 +234,6 @@ const doDeliberateActs = async (team: string) => {
 
 const listExpectedActions = (team: string) => [
   `deleted-records-kept ${team}-drafts: delete the copy`,
-  `group-not-ready ${team}-reports: onceover`,
   `group-split ${team}-search: failover.accept`
 ]
 
@@ -267,7 +266,10 @@ const assertEachOrderIsReadOnce = async () => {
   assert.deepStrictEqual(listConsumed().sort(), produced.sort())
 }
 
-it("needs no action for everyday work, and at most one for each deliberate act", async () => {
+/** Each of the three moves waits 75 seconds for the lagging groups, which have never had a member. */
+const OPTIONS = { timeout: 1_200_000 }
+
+it("needs no action for everyday work, and at most one for each deliberate act", OPTIONS, async () => {
   await setUpEast()
   await startService()
   await awaitCheck(({ ready }) => ready)

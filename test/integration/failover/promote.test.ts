@@ -17,6 +17,8 @@ const { source: east, target: west } = sharedClusters()
 const PARTITIONS = [0, 1]
 const partitions = PARTITIONS.length
 const GROUPS = 50
+/** `offsets translate --reverse` replaces the groups' old offsets in the originals only after the promotion, for which they are a risk. */
+const BY_HAND = { "failover.strict": false }
 
 const processes: Array<Onceover> = []
 const startTwo = async (config: Config): Promise<ReadonlyArray<Onceover>> => {
@@ -93,7 +95,7 @@ describe.concurrent("promote", () => {
     const flow = { topics: [topic], groups: [`${app}-.*`], "tasks.max": 1, "sync.group.offsets.enabled": false }
     const flows = [
       { ...flow, name: forth, source: "east", target: "west", "group.id": forth, "group.protocol": "share" },
-      { ...flow, name: back, source: "west", target: "east", "group.id": back, "group.protocol": "consumer" }
+      { ...flow, name: back, source: "west", target: "east", "group.id": back, "group.protocol": "consumer", ...BY_HAND }
     ]
     const oneWay = { ...mirrorConfig(east, west, {}), flows: flows.slice(0, 1) }
     const both = { ...oneWay, flows }
@@ -155,7 +157,7 @@ describe.concurrent("promote", () => {
       }
       const flows = [
         { ...flow, name: forth, source: "east", target: "west", "group.id": forth },
-        { ...flow, name: back, source: "west", target: "east", "group.id": back }
+        { ...flow, name: back, source: "west", target: "east", "group.id": back, ...BY_HAND }
       ]
       const config = { ...mirrorConfig(source, west, {}), flows: flows.slice(0, 1) }
       await createTopic(source, topic, { partitions })

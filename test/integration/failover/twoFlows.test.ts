@@ -199,7 +199,9 @@ describe("a failover with two flows", () => {
       // Then both flows, with a topic of the same name that starts empty.
       await createTopic(east, topic, { partitions: PARTITIONS })
       await load(east, makeRecords({ topic, count: 10, partitions: PARTITIONS, prefix: "n" }))
-      const both = { ...mirrorConfig(east, west, {}), flows: [flows.forth, flows.back] }
+      // The copy has the lost cluster's records, which the flow no longer owns once it is retired.
+      const appending = { ...flows.forth, "on.target.in.use": "continue" }
+      const both = { ...mirrorConfig(east, west, {}), flows: [appending, flows.back] }
       // The forward flow has mirrored another cluster, so it takes the new east only with the operator's consent.
       const refused = await runOnceover({ config: both, args: ["run", "--until-caught-up"] })
       assert.strictEqual(refused.code, 1, refused.output)

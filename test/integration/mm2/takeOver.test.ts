@@ -234,7 +234,8 @@ describe("a take-over from the real MirrorMaker 2", () => {
         assert.lengthOf(checked.match(/would resume where MirrorMaker 2 stopped: 2 partitions/g) ?? [], 2)
         assert.notInclude(checked, "oldest records")
         await run(path)
-        await onceover(0, "promote")
+        // MirrorMaker's copies have no exact offsets, so the group that lags among them may read some again.
+        await onceover(0, "promote", "--allow", "group-rereads")
         for (const { copy, topic } of mirrors) {
           const all = Array.from({ length: TOTAL }, (_, n) => `${topic}:${n}`)
           assert.sameMembers((await readTopics(target, [copy])).map(identityOf), all)
