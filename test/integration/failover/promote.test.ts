@@ -95,7 +95,15 @@ describe.concurrent("promote", () => {
     const flow = { topics: [topic], groups: [`${app}-.*`], "tasks.max": 1, "sync.group.offsets.enabled": false }
     const flows = [
       { ...flow, name: forth, source: "east", target: "west", "group.id": forth, "group.protocol": "share" },
-      { ...flow, name: back, source: "west", target: "east", "group.id": back, "group.protocol": "consumer", ...BY_HAND }
+      {
+        ...flow,
+        name: back,
+        source: "west",
+        target: "east",
+        "group.id": back,
+        "group.protocol": "consumer",
+        ...BY_HAND
+      }
     ]
     const oneWay = { ...mirrorConfig(east, west, {}), flows: flows.slice(0, 1) }
     const both = { ...oneWay, flows }

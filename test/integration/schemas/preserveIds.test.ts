@@ -100,7 +100,7 @@ it("loads no schema code for a flow without schemas.mode", async () => {
   const config = configOf("http://127.0.0.1:1", "http://127.0.0.1:1", { topics: [await fill("plain")] })
   const hook = `import { registerHooks } from "node:module"
     registerHooks({ load: (url, context, next) => {
-      if (/src.(schemas.|service.layers)/.test(url)) console.error("LOADED " + url)
+      if (/src.(sync.schemas.|service.layers)/.test(url)) console.error("LOADED " + url)
       return next(url, context)
     } })`
   const env = { NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(hook)}` }

@@ -141,7 +141,9 @@ describe("ACLs on topics", () => {
   it("that the mirror lacks are listed by check, with the principal and the feature that needs them", async () => {
     const topic = unique("m")
     await createTopics(kafka, [{ topic }, { topic: `east.${topic}` }])
-    const flow = { topics: [topic], name: topic, "group.id": topic, "sync.topic.deletes": true }
+    // Without the ACLs of its offset map, an at-least-once flow would be refused in share mode.
+    const mode = { "group.protocol": "consumer" }
+    const flow = { topics: [topic], name: topic, "group.id": topic, "sync.topic.deletes": true, ...mode }
     const { code, output } = await runOnceover({ config: config("poor", flow), args: ["check", "--json"] })
     assert.strictEqual(code, 0, output)
     const report = JSON.parse(output.slice(output.indexOf("{"))) as {

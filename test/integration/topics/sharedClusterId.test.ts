@@ -46,6 +46,8 @@ it("a hub's flow that has run before the other edge's loses none of that edge's 
         topics: [topic],
         "group.id": group,
         "replication.policy": "identity",
+        // The hub's topic has records of its own.
+        "on.target.in.use": "continue",
         ...more
       }),
       args: ["run", "--until-caught-up"]
