@@ -1,4 +1,5 @@
 /** Describes the target topics that a flow does not own (flow/state/ownership.ts). No remedy deletes one that has more than copies. Pure. */
+import { offsetModeOf } from "../config/offsetMode.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
 import { makeAdminCommand, makeGroupCommand, toClusterAddress } from "../flow/findings/adminCommand.ts"
 import { makeCommand } from "../flow/findings/commandText.ts"
@@ -88,6 +89,10 @@ const adviseNewCopy = (config: ResolvedConfig, flow: ResolvedFlow, same: SameUse
   )
 }
 
+const MAP_OR_EXCLUDE: Remedy = {
+  text: "To mirror it under another name, add it to topic.mapping. To go without it, add it to topics.exclude"
+}
+
 const adviseOnUse = (config: ResolvedConfig, flow: ResolvedFlow, same: SameUse): ReadonlyArray<Remedy> => {
   const { by, groupId, hasMovedKeys, use } = same[0].ownership
   const target = `"${flow.target}"`
@@ -130,10 +135,10 @@ const adviseOnUse = (config: ResolvedConfig, flow: ResolvedFlow, same: SameUse):
     case "forgotten":
       return [exclude, takeOver]
     default:
+      // Equal offsets cannot follow another producer's records, so appending would only block the partition.
+      if (use === "records" && offsetModeOf(flow).keepsOffsets) return [MAP_OR_EXCLUDE]
       return [
-        {
-          text: `To mirror it under another name, add it to topic.mapping. To go without it, add it to topics.exclude`
-        },
+        MAP_OR_EXCLUDE,
         { text: "To append its records and change nothing else there, set on.target.in.use: continue" },
         takeOver
       ]

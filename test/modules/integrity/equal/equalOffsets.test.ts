@@ -170,10 +170,28 @@ describe("offsets: equal", () => {
   )
 
   itVirtual(
-    "blocks a partition that retention has overtaken or whose source was recreated, and mirrors the others",
+    "leaves out a topic that has other records, and advises another name instead of appending",
     () =>
       Effect.gen(function*() {
         const world = yield* makeEqualWorld()
+        world.createTopic("used", 0)
+        world.append("used", 0, "a")
+        world.west.createTopic("used")
+        world.west.append("used", 0, [{ value: "foreign" }])
+        const stop = yield* world.start()
+        yield* world.untilLogged("To mirror it under another name, add it to topic.mapping")
+        assert.notMatch(world.lines.join("\n"), /on\.target\.in\.use|--pass-over/)
+        yield* stop
+        yield* world.catchUp({ "topic.mapping": { used: "other" } })
+        assert.deepStrictEqual([readLog(world.west, "used"), readLog(world.west, "other")], [["0=foreign"], ["0=a"]])
+      })
+  )
+
+  itVirtual(
+    "blocks a partition that retention has overtaken or whose source was recreated, and mirrors the others",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeEqualWorld({ "on.target.in.use": "continue" })
         for (const topic of ["late", "again", "used"]) world.createTopic(topic, 0, 0)
         world.west.createTopic("used", { partitions: 2 })
         world.west.append("used", 0, [{ value: "foreign" }])
