@@ -154,7 +154,7 @@ export const GROUP_FINDINGS = {
     severity: "risk",
     accept: { flag: true, file: "group", broader: "group-config-differs", synonyms: ["group-config-differs"] },
     headline: ({ groups, target }) =>
-      `the records that ${groups} would reject on "${target}" would miss their dead-letter topic`,
+      `records that ${groups} would reject on "${target}" miss their dead-letter topic`,
     remedy: "Give the group its dead-letter configs on the standby, with kafka-configs.sh",
     acceptableIf: "the application can do without those records",
     about:

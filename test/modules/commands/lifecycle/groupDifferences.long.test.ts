@@ -166,7 +166,7 @@ describe("a share group's configs", () => {
       world.east.configure("group", "workers", { "errors.deadletterqueue.topic.name": "dlq.workers" })
       const afterCheck = yield* startService(world)
       const { failover, summary } = yield* afterCheck
-      assert.match(summary.causes[0].headline, /group workers would reject on "west" would miss their dead-letter/)
+      assert.match(summary.causes[0].headline, /group workers would reject on "west" miss their dead-letter/)
       const finding = failover.findings.find(({ code }) => code === "group-dead-letters-differ")
       const added = readOptions(finding, "kafka-configs.sh", world.west)("--add-config")
       world.west.configure("group", "workers", Object.fromEntries(added.split(",").map((pair) => pair.split("="))))
