@@ -96,8 +96,8 @@ flows:
 - Numbers and booleans may be quoted (\`"4"\`, \`"true"\`). Enumerated values are case-insensitive.
 - YAML's anchors, aliases and merge keys work. onceover ignores top-level keys that start with \`x-\`, so you can define
   anchors under such keys.
-- The file may be UTF-8 or UTF-16, with or without a byte order mark. onceover reports non-breaking spaces, invisible
-  characters, typographic quotes and invalid UTF-8 with their line and column.
+- The file, and each file that it refers to, may be UTF-8, or UTF-16 with a byte order mark. A value in another encoding is an error.
+  onceover reports non-breaking spaces, invisible characters and typographic quotes with their line and column.
 - [Limits](guarantees.md#sizes) states how large a file, a list and a pattern may be.
 
 ## References
