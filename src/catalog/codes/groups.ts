@@ -153,8 +153,7 @@ export const GROUP_FINDINGS = {
     ...APPLICATION,
     severity: "risk",
     accept: { flag: true, file: "group", broader: "group-config-differs", synonyms: ["group-config-differs"] },
-    headline: ({ groups, target }) =>
-      `records that ${groups} would reject on "${target}" miss their dead-letter topic`,
+    headline: ({ groups, target }) => `records that ${groups} would reject on "${target}" miss their dead-letter topic`,
     remedy: "Give the group its dead-letter configs on the standby, with kafka-configs.sh",
     acceptableIf: "the application can do without those records",
     about:

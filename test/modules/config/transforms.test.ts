@@ -52,7 +52,12 @@ describe("transforms", () => {
 
   it.effect.each<Plain>([
     { "transforms.a.type": "DropHeaders", "transforms.a.headers": "h" },
-    { "transforms.a.type": "Filter" }
+    {
+      "transforms.a.type": "Filter",
+      "transforms.a.predicate": "p",
+      predicates: "p",
+      "predicates.p.type": "RecordIsTombstone"
+    }
   ])(
     "keep what they drop out of the dead letters of a failed id translation (%#)",
     (settings) =>

@@ -102,22 +102,39 @@ describe("map records that the target rejects while the flow runs", () => {
     )
   }
 
+  const rejectUnderAtLeastOnce = Effect.fnUntraced(function*(mode: string) {
+    const world = yield* begun({ "group.protocol": mode, "delivery.guarantee": "at-least-once" })
+    // The flow corrects a cleanup.policy when it restarts, but not this config.
+    world.west.configure("topic", NOTES, { "max.message.bytes": "10" })
+    yield* mirrored(world, "b")
+    return world
+  })
+
+  const countCopies = (world: FlowWorld, value: string): number => readable(world).filter((one) => one === value).length
+
   itVirtual("do not make an at-least-once flow write a record at every restart", () =>
     Effect.gen(function*() {
-      const world = yield* begun({ "delivery.guarantee": "at-least-once" })
-      // The flow corrects a cleanup.policy when it restarts, but not this config.
-      world.west.configure("topic", NOTES, { "max.message.bytes": "10" })
-      yield* mirrored(world, "b")
+      const world = yield* rejectUnderAtLeastOnce("consumer")
       yield* world.until("the task's problem", () =>
         world.lines.some((line) => /^Warn group offsets are not synced.*without an offset map/.test(line)))
       yield* mirrored(world, "c")
-      assert.isAtMost(
-        readable(world).filter((value) =>
-          value === "b"
-        ).length,
-        2
-      )
+      assert.isAtMost(countCopies(world, "b"), 2)
     }))
+
+  itVirtual(
+    "make an at-least-once flow in share mode wait, without writing a record at every restart",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* rejectUnderAtLeastOnce("share")
+        yield* world.until("the refusal", () => world.lines.some((line) => line.includes("cannot use its offset map")))
+        world.append("orders", 0, "c")
+        yield* Effect.sleep("2 minutes")
+        assert.deepStrictEqual(readable(world), ["a", "b"])
+        world.west.configure("topic", NOTES, { "max.message.bytes": "1048588" })
+        yield* world.until("the record that waited", () => readable(world).includes("c"))
+        assert.isAtMost(countCopies(world, "b"), 2)
+      })
+  )
 
   itVirtual(
     "for a topic config are logged, and mirroring resumes once it is reverted",

@@ -25,10 +25,10 @@ const placeOf = (world: FlowWorld, wanted: string): number => {
 }
 
 describe("a group whose offset is among records mirrored without the offset map", () => {
+  // Share mode under at-least-once refuses to run without the map.
   for (
     const [mode, guarantee] of [
       ["share", "exactly-once"],
-      ["share", "at-least-once"],
       ["consumer", "exactly-once"],
       ["consumer", "at-least-once"]
     ] as const
