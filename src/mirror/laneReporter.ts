@@ -51,8 +51,8 @@ export const makeLaneReporter = (
   const partitionOf = (delivery: Delivery) =>
     state.partition(delivery.topic, delivery.partition, targetOf(delivery.topic))
   const admitLine = limitLines(FAILURE_LINES)
-  const logLeftOut = (delivery: Delivery, offsets: RangeSet, verb: "was" | "is", what: string, error: Error): void => {
-    const end = admitLine(delivery.acquiredAtMs)
+  const logLeftOut = (delivery: Delivery, offsets: RangeSet, verb: "was" | "is", what: string, error: Error, wallMs: number): void => {
+    const end = admitLine(wallMs)
     if (end === null) return
     log(
       "warn",
@@ -138,13 +138,13 @@ export const makeLaneReporter = (
       state.deadLettered += size(offsets)
       state.leftOut.addLeftOut(delivery.topic, size(offsets), true, wallMs)
       metrics.deadLetters(size(offsets))
-      logLeftOut(delivery, offsets, "was", "sent to the dead-letter topic", error)
+      logLeftOut(delivery, offsets, "was", "sent to the dead-letter topic", error, wallMs)
     },
     skipped: (delivery, offsets, error, wallMs) => {
       state.skipped += size(offsets)
       state.leftOut.addLeftOut(delivery.topic, size(offsets), false, wallMs)
       metrics.recordsSkipped("error", size(offsets))
-      logLeftOut(delivery, offsets, "is", "skipped (errors.tolerance is all)", error)
+      logLeftOut(delivery, offsets, "is", "skipped (errors.tolerance is all)", error, wallMs)
     }
   }
 }

@@ -133,6 +133,16 @@ describe("a lane reports", () => {
     }
   )
 
+  it.each(["deadLettered", "skipped"] as const)(
+    "60,000 failed records in ten lines a minute, whenever it fetched them, and counts them all (%s)",
+    (fate) => {
+      const { events, levels, state } = setUp()
+      const [deliveries, error] = [[DELIVERY, { ...DELIVERY, acquiredAtMs: AT_MS - 600_000 }], new Error()]
+      for (let n = 0; n < 60_000; n++) events[fate](deliveries[n % 2]!, between(n, n + 1), error, AT_MS + 2 * n)
+      assert.deepStrictEqual([levels.length, state[fate]], [20, 60_000])
+    }
+  )
+
   it("a redelivery as a warning if it duplicates records", () => {
     const { events, levels } = setUp("share", "at-least-once")
     acknowledge(events, 1)
