@@ -158,7 +158,7 @@ export const findDifferences = (snapshot: TopicSnapshot, verified: VerifiedFlow 
   })
   const isExplained = verified?.partitions.some(({ equal }) => !equal) === true
   const problem = verified?.problem ?? (isExplained ? null : "the clusters could not be compared")
-  const code = (verified?.partitions.length ?? 0) > 0 ? "differences" : "not-compared"
+  const code = verified?.isDamaged === true ? "differences" : "not-compared"
   const ofFlow = problem === null ? [] : [makeFinding(code, aboutFlow(flow.name), problem)]
   return [...findings, ...uncompared, ...ofFlow]
 }

@@ -118,6 +118,8 @@ export interface VerifiedFlow {
   readonly warnings: ReadonlyArray<string>
   readonly notes: ReadonlyArray<string>
   readonly problem: string | null
+  /** Present if the problem shows that a copy differs. Any other, such as a schema id that cannot be checked, leaves that unknown. */
+  readonly isDamaged?: true
 }
 
 export interface VerifyReport {

@@ -394,7 +394,8 @@ const verifyFlow = Effect.fnUntraced(function*(run: Run): Effect.fn.Return<Verif
     ...!comparesContents(flow) && { contentsCompared: false },
     warnings: [...warnings, ...schemaReport.warnings],
     notes: [...omissions.notes, ...limits, ...schemaReport.notes],
-    problem: problems.length > 0 ? problems.join("; ") : null
+    problem: problems.length > 0 ? problems.join("; ") : null,
+    ...equalOffsets.problems.length > 0 && { isDamaged: true }
   }
 })
 
