@@ -4,7 +4,7 @@
  * A size limit deletes whole segments. DeleteRecords can end inside a segment, whose deleted records then stay on the disk, and no
  * request shows where a segment begins. So this divides the log into windows of offsets, reads the start of each, and extrapolates.
  * A log that fits into the windows is measured exactly. For a larger one the size on disk stands, unless even the finest sample
- * finds less than `TOLERANCE` of it.
+ * finds less than `TOLERANCE` of it. The result is then unknown, because a sample may also have missed the largest records.
  */
 import { Effect } from "effect"
 import { tryDecode } from "../../kafka/admin/internalTopic.ts"
@@ -21,8 +21,10 @@ import { sum } from "../../util/sum.ts"
 const SAMPLES = [
   { windows: 4, bytes: 16 * 1024 },
   { windows: 16, bytes: 64 * 1024 },
-  { windows: 128, bytes: 256 * 1024 }
+  { windows: 128, bytes: 256 * 1024 },
+  { windows: 128, bytes: 1024 * 1024 }
 ]
+const MAX_FETCH_BYTES = 256 * 1024
 const TOLERANCE = 0.9
 const CONCURRENCY = 4
 
@@ -49,7 +51,7 @@ const measureWindow = Effect.fnUntraced(function*(
 ): Effect.fn.Return<Estimate, WireError> {
   let [next, bytes] = [from, 0]
   while (next < to && bytes < maxBytes) {
-    const fetched = yield* cluster.retrying(fetchBatches(cluster, at, next, maxBytes), at)
+    const fetched = yield* cluster.retrying(fetchBatches(cluster, at, next, Math.min(maxBytes, MAX_FETCH_BYTES)), at)
     const batches = fetched.filter(({ baseOffset, lastOffset }) => lastOffset >= next && baseOffset < to)
     for (const { baseOffset, lastOffset, sizeInBytes } of batches) {
       const offsets = Math.min(lastOffset + 1, to) - Math.max(baseOffset, from)
@@ -66,18 +68,17 @@ const measure = Effect.fnUntraced(
     const logs = [{ source: at.topic, partitions: at.partition + 1, only: [at.partition] }]
     const start = (yield* listStartOffsets(cluster, logs)).get(partitionNameOf(at)) ?? 0
     const end = (yield* listHighWatermarks(cluster, logs)).get(partitionNameOf(at)) ?? start
-    let bytes = 0
     for (const sample of SAMPLES) {
       const boundOf = (n: number): number => start + Math.floor((end - start) * n / sample.windows)
       const windows = Array.from({ length: sample.windows }, (_, n) => [boundOf(n), boundOf(n + 1)] as const)
       const measured = yield* Effect.forEach(windows, (window) => measureWindow(cluster, at, window, sample.bytes), {
         concurrency: CONCURRENCY
       })
-      bytes = Math.round(sum(measured.map((one) => one.bytes)))
-      if (measured.every(({ isExact }) => isExact)) break
+      const bytes = Math.round(sum(measured.map((one) => one.bytes)))
+      if (measured.every(({ isExact }) => isExact)) return bytes
       if (bytes >= TOLERANCE * onDisk) return onDisk
     }
-    return bytes
+    return null
   },
   // Retention may overtake the reads.
   Effect.retry({ while: isOutOfRange, times: 2 })
@@ -87,24 +88,25 @@ interface Measured {
   readonly topicId: string
   readonly start: number
   readonly onDisk: number
-  readonly readable: number
+  readonly readable: number | null
 }
 
 /** By partition name. While a log keeps its start offset, all that it gains is readable, so most checks send no request. */
 const measuredByClient = new WeakMap<Cluster, Map<string, Measured>>()
 
+/** Returns null if that could not be determined. */
 export const measureReadableBytes = Effect.fnUntraced(function*(
   cluster: Cluster,
   log: IdentifiedPartition & { readonly start: number },
   onDisk: number
-): Effect.fn.Return<number, WireError> {
+): Effect.fn.Return<number | null, WireError> {
   const { start, topicId } = log
   if (start === 0) return onDisk
   const kept = measuredByClient.get(cluster) ?? new Map<string, Measured>()
   measuredByClient.set(cluster, kept)
   const earlier = kept.get(partitionNameOf(log))
   if (earlier?.topicId === topicId && earlier.start === start && earlier.onDisk <= onDisk) {
-    return earlier.readable + onDisk - earlier.onDisk
+    return earlier.readable === null ? null : earlier.readable + onDisk - earlier.onDisk
   }
   const readable = yield* measure(cluster, log, onDisk)
   kept.set(partitionNameOf(log), { topicId, start, onDisk, readable })
