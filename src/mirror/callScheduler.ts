@@ -22,7 +22,7 @@ import type { CopiedDelivery, CopyRules } from "./copy/copyUnit.ts"
 import { type Delivery, deliveryBelow, deliveryFrom, firstOffsetOf } from "./sources/delivery.ts"
 import type { MirrorRecord, TransformOutcome } from "./transforms/transform.ts"
 import { CallRate, ROUND_MS, SLICE_MS } from "./callRate.ts"
-import { type CallRetry, type CallRules, DeliveryCalls, isTemporaryFailure } from "./deliveryCalls.ts"
+import { type CallRetry, type CallRules, DeliveryCalls, isTemporaryFailure, type WindowLimit } from "./deliveryCalls.ts"
 import { InlineCalls, type StartedCall } from "./inlineCalls.ts"
 
 /** A call that has taken this long no longer keeps other partitions waiting. */
@@ -37,6 +37,8 @@ const FETCH_BACKOFF_MS = 1_000
 const MAX_OUTCOME_BYTES = 8 * 1024 * 1024
 /** Each delivery may use this much for its outcomes, and again for the records that it has decompressed. */
 const MIN_DELIVERY_BYTES = 64 * 1024
+/** This part of the memory for decompressed records is not divided evenly, but kept for the largest batches. */
+const SPARE_FRACTION = 1 / 4
 
 interface PartitionCalls extends TopicPartition {
   /** In offset order. */
@@ -186,7 +188,7 @@ export class CallScheduler {
     if (handover !== "slow") {
       const calls = this.#add(rest, rules)
       const partition = this.#partitions.get(partitionNameOf(rest)) as PartitionCalls
-      const record = calls.start(this.#windowBytes)
+      const record = calls.start(this.#windowLimit)
       if (record !== undefined) this.#watch(partition, calls, record, handover)
       this.#setDeliveries(partition, partition.deliveries)
     }
@@ -260,9 +262,14 @@ export class CallScheduler {
     return this.#divide(Math.min(MAX_OUTCOME_BYTES, bufferBytesOf(this.#memory)))
   }
 
-  get #windowBytes(): number {
-    return Math.min(MAX_OUTCOME_BYTES, this.#divide(bufferBytesOf(this.#memory)))
+  get #windowLimit(): WindowLimit {
+    const bytes = Math.min(MAX_OUTCOME_BYTES, this.#divide((1 - SPARE_FRACTION) * bufferBytesOf(this.#memory)))
+    return { bytes, findSpareBytes: this.#findSpareBytes }
   }
+
+  readonly #findSpareBytes = (): number =>
+    this.#partitions.values().flatMap(({ deliveries }) => deliveries)
+      .reduce((left, { borrowedBytes }) => left - borrowedBytes, SPARE_FRACTION * bufferBytesOf(this.#memory))
 
   #divide(bytes: number): number {
     return Math.max(MIN_DELIVERY_BYTES, bytes / this.#deliveryCount)
@@ -359,7 +366,7 @@ export class CallScheduler {
   #call(partition: PartitionCalls, calls: DeliveryCalls, startMs: number): void {
     const retry = calls.findDueRetry(startMs)
     if (retry !== undefined) retry.isRunning = true
-    const record = retry?.record ?? calls.start(this.#windowBytes)
+    const record = retry?.record ?? calls.start(this.#windowLimit)
     if (record === undefined) return this.#notify()
     if (partition.failures > 0) this.#lastProbeMs = startMs
     this.#watch(partition, calls, record, { result: calls.rules.chain.apply(record), startMs }, retry !== undefined)

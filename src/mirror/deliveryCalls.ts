@@ -31,6 +31,17 @@ const OUTCOME_BYTES = 500
 /** A window is decompressed and copied synchronously, so all deliveries share this. */
 const scratch = new Scratch()
 
+/** A batch is decompressed once for each window, so its windows grow with it. */
+const WINDOWS_PER_BATCH = 16
+
+/** Limits the records that stay decompressed. */
+export interface WindowLimit {
+  /** Every delivery may use this much. */
+  readonly bytes: number
+  /** What is left of the memory that the lane's large batches share. */
+  readonly findSpareBytes: () => number
+}
+
 /** Takes the place of the next window's records, which are not decompressed until a call can start. */
 const UNREAD = "unread"
 type NextRecord = MirrorRecord | typeof UNREAD
@@ -65,6 +76,8 @@ export class DeliveryCalls {
   readonly rules: CallRules
   /** When the lane last tried to copy these records. */
   checkedAtMs = 0
+  /** The spare memory that the current window uses. */
+  borrowedBytes = 0
   /** Has no batches, so that it does not keep the fetch buffer alive. */
   readonly #delivery: Delivery
   readonly #records: Generator<NextRecord, undefined>
@@ -74,7 +87,7 @@ export class DeliveryCalls {
   readonly #retries = new Map<number, CallRetry>()
   #ranges: RangeSet
   #next: NextRecord | undefined
-  #windowBytes = 0
+  #windowLimit: WindowLimit = { bytes: 0, findSpareBytes: () => 0 }
   #running = 0
   #bytes = 0
   #readyAtMs = Infinity
@@ -131,12 +144,9 @@ export class DeliveryCalls {
     return this.#readyAtMs
   }
 
-  /**
-   * Returns the record for the next call, or undefined if the batches turn out to have none. Requires `canStart`.
-   * `windowBytes` limits the records that stay decompressed.
-   */
-  start(windowBytes: number): MirrorRecord | undefined {
-    this.#windowBytes = windowBytes
+  /** Returns the record for the next call, or undefined if the batches turn out to have none. Requires `canStart`. */
+  start(windowLimit: WindowLimit): MirrorRecord | undefined {
+    this.#windowLimit = windowLimit
     while (this.#next === UNREAD) this.#next = this.#records.next().value
     const record = this.#next
     if (record === undefined) return undefined
@@ -195,6 +205,15 @@ export class DeliveryCalls {
     return (this.#outcomes.values().next().value ?? null) !== null
   }
 
+  /** Releases the previous window's memory, and returns the size of the next one. */
+  #sizeWindow({ view }: DeliveredBatch, decompressedBytes: number): number {
+    const { bytes, findSpareBytes } = this.#windowLimit
+    const lacking = view.codec === "none" ? 0 : decompressedBytes / WINDOWS_PER_BATCH - bytes
+    this.borrowedBytes = 0
+    if (lacking > 0) this.borrowedBytes = Math.max(0, Math.min(lacking, findSpareBytes()))
+    return bytes + this.borrowedBytes
+  }
+
   *#read(batches: ReadonlyArray<DeliveredBatch>): Generator<NextRecord, undefined> {
     try {
       for (const batch of batches) {
@@ -217,7 +236,7 @@ export class DeliveryCalls {
       let records: RawRecords
       try {
         records = new RawRecords(batch.view, batch.baseOffset, scratch)
-        first = records.keepWindow(Math.max(first, firstOffsetOf(this)), this.#windowBytes)
+        first = records.keepWindow(Math.max(first, firstOffsetOf(this)), this.#sizeWindow(batch, records.bytes.length))
       } finally {
         scratch.done()
       }

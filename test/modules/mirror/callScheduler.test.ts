@@ -114,6 +114,37 @@ describe("a lane's calls", () => {
     for (const buffer of held) assert.isAtMost(buffer?.byteLength ?? 0, memory.bytes() / partitions)
   })
 
+  /** Among 100 partitions, some have a batch of 4 MB. Returns the sizes of each one's windows. */
+  const listWindows = async (largeCount: number) => {
+    const memory = { ...WHOLE_BUDGET, bytes: () => 32 * 1024 * 1024 }
+    const calls = new CallScheduler(new Loop().clock(new Gate()), 100, memory)
+    const batch = encodeBatch(RECORDS.map((record) => ({ ...record, value: Buffer.alloc(40_000) })), { codec: "zstd" })
+    const windows = Array.from({ length: largeCount }, () => new Set<ArrayBufferLike>())
+    const apply: ApplyStep = async ({ partition, value }) => {
+      if (value !== null) windows[partition]!.add(value.buffer)
+      // The other partitions' calls never return.
+      return value === null ? new Promise<never>(() => {}) : null
+    }
+    const rules = { chain: makeChain([{ name: "lookup", apply }]), targetTopic: "copy", ordered: true }
+    for (let partition = largeCount; partition < 100; partition++) {
+      calls.request({ ...makeDelivery(partition), ranges: [{ first: 0, last: 0, deliveryCount: 1 }] }, rules)
+    }
+    const large = windows.map((_, n) => ({ ...makeDelivery(n), batches: deliveredBatches(splitBatches(batch)) }))
+    for (const delivery of large) calls.request(delivery, rules)
+    while (!large.every((delivery) => calls.isDue(delivery))) await nextTurn()
+    return windows.map((buffers) => [...buffers].map(({ byteLength }) => byteLength))
+  }
+
+  it("decompress a large batch at most 16 times, however many other partitions wait", async () => {
+    const [windows] = await listWindows(1)
+    assert.isAtMost(windows!.length, 16)
+  })
+
+  it("widen the windows of only as many large batches as the spare memory allows", async () => {
+    const widened = (await listWindows(14)).filter((sizes) => sizes.some((size) => size > 250_000))
+    assert.closeTo(widened.length, 11, 1)
+  })
+
   it("let a member acquire one round of work, and more while finished records wait for their commit", async () => {
     const { advance, calls } = start(1, [10])
     await advance(500)
