@@ -2,8 +2,9 @@
  * A table with one row of numbers for each of millions of keys. It keeps 64 bits of a key's digest, and not the key, in typed arrays.
  * A row takes about a tenth of the memory of an object in a Map, and costs the garbage collector nothing.
  *
- * A table that would exceed its limit keeps only a slice of the digests. `sliceKeys` then yields further tables for the rest.
+ * A table that would exceed its limit keeps only a slice of the digests. `scanSlices` then uses further tables for the rest.
  */
+import { Effect, Latch, type Scope } from "effect"
 import { hash } from "node:crypto"
 
 /** The SHA-256 of the bytes, with one character for each byte. A string costs far less to allocate than a Buffer. */
@@ -30,6 +31,8 @@ const FIRST_CAPACITY = 256
 
 /** A table of this size takes 100 to 250 MB. */
 export const MAX_KEYS = 4_000_000
+/** A table of up to this size takes under 10 MB, and needs no turn. */
+export const SMALL_KEYS = 2 ** 17
 
 export const NO_ROW = -1
 
@@ -44,13 +47,13 @@ export class KeyTable<Name extends string> {
   /** Open addressing, and at most half full. A slot holds a row number plus 1, or 0. */
   #slots = new Uint32Array(2 * FIRST_CAPACITY)
   readonly #makeColumns: MakeColumns<Name>
-  readonly #maxKeys: number
+  readonly #hasRoom: (size: number) => boolean
 
-  constructor(makeColumns: MakeColumns<Name>, maxKeys = Infinity, slice = ALL) {
+  constructor(makeColumns: MakeColumns<Name>, hasRoom: (size: number) => boolean = () => true, slice = ALL) {
     this.columns = makeColumns(FIRST_CAPACITY)
     this.slice = slice
     this.#makeColumns = makeColumns
-    this.#maxKeys = maxKeys
+    this.#hasRoom = hasRoom
   }
 
   /** Returns the slot that has this digest, or the free one where it belongs. */
@@ -69,12 +72,15 @@ export class KeyTable<Name extends string> {
     return this.size++
   }
 
-  /** Moves the rows of the current slice to new arrays. */
+  /** Moves the rows of the current slice to the start of the arrays, which are replaced only if they must grow. */
   #rebuild(capacity: number): void {
     const [digests, columns, size] = [this.#digests, this.columns, this.size]
-    this.columns = this.#makeColumns(capacity)
-    this.#digests = new Uint32Array(2 * capacity)
-    this.#slots = new Uint32Array(2 * capacity)
+    if (2 * capacity === this.#slots.length) this.#slots.fill(0)
+    else {
+      this.columns = this.#makeColumns(capacity)
+      this.#digests = new Uint32Array(2 * capacity)
+      this.#slots = new Uint32Array(2 * capacity)
+    }
     this.size = 0
     const moves = (Object.keys(columns) as Array<Name>).map((name) => ({ from: columns[name], to: this.columns[name] }))
     for (let row = 0; row < size; row++) {
@@ -83,6 +89,7 @@ export class KeyTable<Name extends string> {
       const moved = this.#append(first, digests[2 * row + 1] as number)
       for (const { from, to } of moves) to[moved] = from[row] as number
     }
+    for (const { to } of moves) to.fill(0, this.size, size)
   }
 
   /** Returns the key's row, or NO_ROW. */
@@ -96,7 +103,7 @@ export class KeyTable<Name extends string> {
     if (found !== NO_ROW) return found
     const [first, { from, to }, capacity] = [readWord(digest, 0), this.slice, this.#slots.length / 2]
     if (first < from || first >= to) return NO_ROW
-    if (this.size >= this.#maxKeys && to - from > 1) {
+    if (!this.#hasRoom(this.size) && to - from > 1) {
       this.slice = { from, to: (from + to) / 2 }
       this.#rebuild(capacity)
       return this.add(digest)
@@ -106,12 +113,37 @@ export class KeyTable<Name extends string> {
   }
 }
 
-/** Yields empty tables. Add all keys to each before you take the next: every key then ends up in exactly one. */
-export function* sliceKeys<Name extends string>(makeColumns: MakeColumns<Name>, maxKeys: number) {
-  for (let slice = ALL; slice.from < ALL.to;) {
-    const table = new KeyTable(makeColumns, maxKeys, slice)
-    yield table
-    const { from, to } = table.slice
-    slice = { from: to, to: to + (to - from) }
+/** Open while the process has no large table. */
+const largeTableTurn = Latch.makeUnsafe(true)
+
+/**
+ * Calls `scan` with empty tables. It must add all keys to each, and every key then ends up in exactly one.
+ *
+ * The process has one large table at a time. A table cannot wait for that turn in the middle of a read, so without it the table
+ * finishes a small slice, and the other keys wait.
+ */
+export const scanSlices = Effect.fnUntraced(function*<Name extends string, A, E>(
+  makeColumns: MakeColumns<Name>,
+  maxKeys: number,
+  scan: (table: KeyTable<Name>) => Effect.Effect<A, E>
+): Effect.fn.Return<ReadonlyArray<A>, E, Scope.Scope> {
+  const turn = { isHeld: false, isAwaited: false }
+  const takeTurn = (): boolean => turn.isHeld ||= largeTableTurn.closeUnsafe()
+  const hasRoom = (size: number): boolean => {
+    if (size >= maxKeys) return false
+    if (size < SMALL_KEYS) return true
+    turn.isAwaited ||= !takeTurn()
+    return !turn.isAwaited
   }
-}
+  yield* Effect.addFinalizer(() => turn.isHeld ? largeTableTurn.open : Effect.void)
+  const results: Array<A> = []
+  for (let slice = ALL; slice.from < ALL.to;) {
+    const table = new KeyTable(makeColumns, hasRoom, slice)
+    results.push(yield* scan(table))
+    const { from, to } = table.slice
+    slice = { from: to, to: turn.isAwaited ? ALL.to : to + (to - from) }
+    while (turn.isAwaited && !takeTurn()) yield* largeTableTurn.await
+    turn.isAwaited = false
+  }
+  return results
+}, Effect.scoped)

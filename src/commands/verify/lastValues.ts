@@ -7,7 +7,7 @@
 import { Effect } from "effect"
 import { lengthOf } from "../../kafka/group/fetch/rangeReader.ts"
 import type { Rec } from "../../kafka/wire/batch/records.ts"
-import { digestKey, KeyTable, NO_ROW, readWord, sliceKeys } from "../../util/keyTable.ts"
+import { digestKey, KeyTable, NO_ROW, readWord, scanSlices } from "../../util/keyTable.ts"
 import { digestBytes, digestParts } from "./digest.ts"
 import { type ExpectedVisitor, isOptional, readActual, readExpected } from "./expected.ts"
 import type { Comparison, RangePair } from "./ranges.ts"
@@ -195,13 +195,14 @@ const listKeys = Effect.fnUntraced(
 export const findStaleKeys = Effect.fnUntraced(function*(comparison: Comparison, pair: RangePair) {
   const listed: Array<StaleKey> = []
   let count = 0
-  for (const keys of sliceKeys(makeColumns, comparison.maxKeys)) {
+  const checkSlice = Effect.fnUntraced(function*(keys: Keys) {
     yield* scanKeys(comparison, pair, keys, () => true)
     const rows: Array<number> = []
     for (let row = 0; row < keys.size; row++) {
       if (isStale(toKeyState(keys, row), pair) && ++count <= LISTED) rows.push(row)
     }
     if (rows.length > 0) listed.push(...yield* listKeys(comparison, pair, keys, rows))
-  }
+  })
+  yield* scanSlices(makeColumns, comparison.maxKeys, checkSlice)
   return { count, listed: listed.toSorted((a, b) => (a.sourceOffset ?? -1) - (b.sourceOffset ?? -1)) }
 })

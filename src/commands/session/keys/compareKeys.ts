@@ -21,7 +21,7 @@ import { knownOr, type Observed, requireKnown, toKnown } from "../../../flow/fin
 import { listUsedTopics, type TopicSnapshot } from "../../../checks/failover/snapshot.ts"
 import { isComparable } from "../../../checks/failover/topicInventory.ts"
 import type { ReadContext } from "../context.ts"
-import { digestKey, type KeyTable, MAX_KEYS, NO_ROW, sliceKeys } from "../../../util/keyTable.ts"
+import { digestKey, type KeyTable, MAX_KEYS, NO_ROW, scanSlices } from "../../../util/keyTable.ts"
 import type { WireError } from "../../../kafka/wire/errors.ts"
 import { ZERO_UUID } from "../../../kafka/wire/protocol/schema.ts"
 import { planTombstoneCheck } from "../../../flow/state/comparisons.ts"
@@ -99,8 +99,7 @@ const compareSlice = Effect.fnUntraced(function*({ isTargetOnly, readSource, rea
 
 /** If the keys do not fit in memory, both logs are read once for each slice of them. */
 export const comparePartition = Effect.fnUntraced(function*(logs: PartitionLogs) {
-  const found: Array<KeyDifferences> = []
-  for (const keys of sliceKeys(makeColumns, logs.maxKeys)) found.push(yield* compareSlice(logs, keys))
+  const found = yield* scanSlices(makeColumns, logs.maxKeys, (keys) => compareSlice(logs, keys))
   return {
     deleted: found.flatMap(({ deleted }) => deleted),
     pendingSinceMs: Math.min(...found.map(({ pendingSinceMs }) => pendingSinceMs))
