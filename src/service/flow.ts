@@ -68,9 +68,9 @@ export const runFlow = (
 
 const startReports = Effect.gen(function*() {
   const run = yield* Flow
-  const { controlLog, follower: { processId }, leadership, stepAside: { listOthers } } = yield* Control
+  const { controlLog, follower: { processId }, leadership, stepAside: { listOthers, mayHaveUnlisted } } = yield* Control
   const address = { instance: (yield* FlowBinding).instance, ...locateSelf(run.state) }
-  yield* exchangeReports({ ...run, address, controlLog, leadership, listOthers, processId })
+  yield* exchangeReports({ ...run, address, controlLog, leadership, listOthers, mayHaveUnlisted, processId })
 })
 
 const runStartedFlow = Effect.gen(function*() {

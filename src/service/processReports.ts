@@ -12,10 +12,12 @@ import type { Leadership } from "../flow/control/leader.ts"
 import type { FlowProcess } from "../flow/control/otherProcesses.ts"
 import { type ControlRecord, defineKind, untilDeleted } from "../flow/control/recordKind.ts"
 import { type FlowPeers, type ProcessAddress, UNKNOWN_PEERS } from "../flow/status/peers.ts"
+import type { FlowProblem } from "../flow/status/problems.ts"
 import { listGroups } from "../flow/status/statusDocument.ts"
 import { nowMs } from "../kafka/wire/retry.ts"
 import { repeatAfterRest } from "../util/pace.ts"
 import type { FlowHandle } from "./flowHandle.ts"
+import { UNKNOWN_OTHERS } from "./summary/conditions.ts"
 import { isNotable, listReportedProblems, makeReport, NOTABLE_REREADS, outlineReport } from "./summary/processReport.ts"
 import { ProcessReport } from "./summary/reportFormat.ts"
 import { readStoredVerdict } from "../flow/state/verdict.ts"
@@ -43,6 +45,7 @@ export interface ProcessReportParts extends Pick<FlowHandle, "flow" | "metrics" 
   readonly leadership: Pick<Leadership, "leads">
   /** The other members of the leader election group. Null if they are unknown. */
   readonly listOthers: () => ReadonlyArray<FlowProcess> | null
+  readonly mayHaveUnlisted: () => boolean
 }
 
 /** Returns a function that takes the names of the present, and returns those that it has been given without a break for `periodMs`. */
@@ -76,6 +79,23 @@ const readPeers = (parts: ProcessReportParts, monotonicMs: number): FlowPeers =>
   }
 }
 
+/**
+ * Only a process that is known to have company can miss a report. An unusable control topic is a problem of its own, and one that
+ * has never been read does not exist yet.
+ */
+const findUnknownOthers = (parts: ProcessReportParts, monotonicMs: number): ReadonlyArray<FlowProblem> => {
+  const { controlLog, flow, listOthers, mayHaveUnlisted } = parts
+  const report = (reason: string): ReadonlyArray<FlowProblem> => [{
+    message: `a partition may be blocked in another process, and this one would not show it: "${flow.target}" ${reason}`,
+    remedies: [{ text: `Read the status of each process, and check this one's connection to "${flow.target}"` }],
+    cause: { cluster: "target" }
+  }]
+  if (mayHaveUnlisted()) return report("does not list the members of the flow's leader election group")
+  const unreadMs = monotonicMs - controlLog.readAtMs()
+  const isUnread = unreadMs > UNREAD_MS && unreadMs < Infinity && controlLog.problem() === null
+  return isUnread && (listOthers()?.length ?? 0) > 0 ? report("does not serve the flow's control topic") : []
+}
+
 class ReportWriter {
   readonly #parts: ProcessReportParts
   readonly #selectLastingGroups = makeLastingFilter(PASSING_GROUP_MS)
@@ -87,11 +107,11 @@ class ReportWriter {
   }
 
   #makeReport(monotonicMs: number, wallMs: number): ProcessReport | null {
-    const { leadership, listOthers, state } = this.#parts
+    const { leadership, listOthers, mayHaveUnlisted, state } = this.#parts
     const notable = leadership.leads() ? listGroups(this.#parts, wallMs).filter(isNotable) : []
     const lasting = this.#selectLastingGroups(notable.map(({ group }) => group), monotonicMs)
     // A lone process has no reader.
-    if ((listOthers()?.length ?? 0) === 0) return null
+    if ((listOthers()?.length ?? 0) === 0 && !mayHaveUnlisted()) return null
     return makeReport(state, notable.filter(({ group }) => lasting.has(group)), wallMs)
   }
 
@@ -134,11 +154,15 @@ export const exchangeReports = Effect.fnUntraced(function*(
   const { controlLog, processId, state } = parts
   yield* Effect.addFinalizer(() => {
     state.peers = { ...UNKNOWN_PEERS, groupNames: state.peers.groupNames }
+    state.problems.report(UNKNOWN_OTHERS, [])
     if (ProcessReportRecord.get(controlLog.cached(), [processId]) === undefined) return Effect.void
     const write = controlLog.write([ProcessReportRecord.tombstone([processId])])
     return Effect.ignore(Effect.timeout(Effect.interruptible(write), DELETE_TIMEOUT_MS))
   })
-  const read = Effect.map(nowMs, (monotonicMs) => void (state.peers = readPeers(parts, monotonicMs)))
+  const read = Effect.map(nowMs, (monotonicMs) => {
+    state.peers = readPeers(parts, monotonicMs)
+    state.problems.report(UNKNOWN_OTHERS, findUnknownOthers(parts, monotonicMs))
+  })
   for (const step of [read, new ReportWriter(parts).write]) {
     yield* Effect.forkScoped(repeatAfterRest(step, TICK_MS))
   }

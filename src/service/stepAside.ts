@@ -73,6 +73,8 @@ export class StepAside {
   /** The other members of the election group, as of its last rebalance. */
   #others: ReadonlyArray<FlowProcess> = []
   #areOthersKnown = false
+  /** The election group has rebalanced since its members were last listed. */
+  #isListOutdated = false
   #hasEndedLanes = false
   #probationMs = 0
   /** These times are monotonic. */
@@ -97,6 +99,9 @@ export class StepAside {
 
   /** Null until this process has joined the election group, and listed its members. */
   readonly listOthers = (): ReadonlyArray<FlowProcess> | null => this.#areOthersKnown ? this.#others : null
+
+  /** Whether the election group may have members that `listOthers` lacks, because it has yet to be described. */
+  readonly mayHaveUnlisted = (): boolean => this.#isListOutdated && !this.#options.election.isAlone()
 
   /** A lane calls this when the flow's group has removed it. Rejoining would take back partitions that it cannot mirror. */
   readonly mayRejoin = (): boolean => {
@@ -248,14 +253,16 @@ export class StepAside {
       Effect.map(listProcesses(clusters.target, flow), (all) => {
         this.#others = all?.filter(({ id }) => id !== processId) ?? []
         this.#areOthersKnown = all !== null
+        this.#isListOutdated = false
         this.#changed.notify()
       }),
       Schedule.spaced(LIST_RETRY_MS)
     ))
     // Each rebalance replaces a request that is still waiting for a broker.
-    const listUntilRebalance = Effect.suspend(() =>
-      Effect.raceFirst(election.rebalanced.next, Effect.andThen(list, Effect.never))
-    )
+    const listUntilRebalance = Effect.suspend(() => {
+      this.#isListOutdated = true
+      return Effect.raceFirst(election.rebalanced.next, Effect.andThen(list, Effect.never))
+    })
     return Effect.andThen(election.rebalanced.next, Effect.forever(listUntilRebalance))
   }
 

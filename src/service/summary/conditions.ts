@@ -20,6 +20,8 @@ export const LEFT_OUT = makeOwner("left out")
 export const GUARANTEE = makeOwner("guarantee")
 /** Periodic tasks without a recent success. */
 export const OVERDUE = makeOwner("overdue")
+/** The flow has other processes, whose problems this one cannot read. A start, a rebalance or a freeze causes that for a moment. */
+export const UNKNOWN_OTHERS: ProblemOwner = { ...makeOwner("other processes"), graceMs: 20_000 }
 export const SIDELINED: ProblemOwner = {
   name: "reach",
   shownAs: "summary",

@@ -16,7 +16,7 @@ import {
   mirrorsNoTopic,
   type SummaryFacts
 } from "./facts.ts"
-import { listLeftOut } from "./conditions.ts"
+import { listLeftOut, UNKNOWN_OTHERS } from "./conditions.ts"
 import type { Symptom } from "./symptoms.ts"
 
 const listCodes = (codes: ReadonlyArray<string>): string => listFirst([...new Set(codes)])
@@ -67,6 +67,10 @@ const judgePlanned = (facts: SummaryFacts): AnswerStatus => {
   const isPlanned = !hasFinding(flow, "failover-unplanned")
   const hindrance = isPlanned ? findHindrance(facts) : null
   if (hindrance !== null) return { severity: "problem", verdict: `NOT ready: ${hindrance}`, details: [checked] }
+  if (isPlanned && facts.problems.some(({ owner }) => owner.name === UNKNOWN_OTHERS.name)) {
+    const details = ["A partition may be blocked in another process.", checked]
+    return { severity: "unknown", verdict: "unknown in this process", details }
+  }
   const verdict = isPlanned ? "ready" : "not planned"
   return {
     severity: open.some(needsAttention) ? "warning" : isPlanned ? "ok" : "unknown",

@@ -16,7 +16,7 @@ import { FLOW_ENDS, type FlowEnd, REPLACED_CLUSTER } from "../../flow/status/bro
 import { isNote, nameSubject, needsAttention } from "../../flow/status/problems.ts"
 import { toProblemStatus } from "../../flow/status/statusDocument.ts"
 import { START } from "../../topics/flowTopics.ts"
-import { BACKLOG, GUARANTEE, LEFT_OUT, makeLeftOutTest, OVERDUE, PAUSE, SIDELINED } from "./conditions.ts"
+import { BACKLOG, GUARANTEE, LEFT_OUT, makeLeftOutTest, OVERDUE, PAUSE, SIDELINED, UNKNOWN_OTHERS } from "./conditions.ts"
 import { countOf, countWithOmitted, type ReportedFlow, type SummarizedProblem, type SummaryFacts } from "./facts.ts"
 
 export interface Symptom {
@@ -115,6 +115,12 @@ const presentCondition = ({ guarantee }: ReportedFlow, problem: SummarizedProble
       return warn(() => `the flow runs ${guarantee.effective} instead of ${guarantee.wanted}`)
     case SIDELINED.name:
       return warn((n) => n === 1 ? `instance ${cause?.process} has stepped aside` : `${n} processes have stepped aside`)
+    case UNKNOWN_OTHERS.name:
+      return {
+        ...warn(() => "the state of the flow's other processes is unknown"),
+        follows: ["target"],
+        traits: ["control-topic-unusable"]
+      }
     default:
       return warn(() => message)
   }
