@@ -70,11 +70,12 @@ const readPeers = (parts: ProcessReportParts, monotonicMs: number): FlowPeers =>
   })
   const hasReportingLeader = !leadership.leads() && others.length > 0 && others.every(({ hasReports }) => hasReports)
   const groups = reports.find((one) => one.groups)?.groups ?? { listed: [], behindBelow: NOTABLE_REREADS }
+  const isComplete = readStoredVerdict(records).findHeartbeat()?.hasUnreportedGroups !== true
   return {
     processes: [address, ...others.map((one) => one.address)],
     problems: reports.flatMap((report) => listReportedProblems(report, report.instance)),
     leftOut: reports.flatMap(({ leftOut }) => leftOut),
-    groups: hasReportingLeader ? groups : null,
+    groups: hasReportingLeader ? { ...groups, behindBelow: isComplete ? groups.behindBelow : null } : null,
     groupNames
   }
 }
@@ -99,6 +100,7 @@ const findUnknownOthers = (parts: ProcessReportParts, monotonicMs: number): Read
 class ReportWriter {
   readonly #parts: ProcessReportParts
   readonly #selectLastingGroups = makeLastingFilter(PASSING_GROUP_MS)
+  readonly #selectUnreported = makeLastingFilter(PASSING_GROUP_MS)
   readonly #selectDeparted = makeLastingFilter(DEPARTED_MS)
   #writtenAtMs = -Infinity
 
@@ -115,10 +117,20 @@ class ReportWriter {
     return makeReport(state, notable.filter(({ group }) => lasting.has(group)), wallMs)
   }
 
+  /** The others take a group without a report for ready. The leader's heartbeat tells them when that does not hold. */
+  #checkUnreported(report: ProcessReport | null, stored: ProcessReport | undefined, monotonicMs: number): void {
+    const { controlLog, state } = this.#parts
+    // The cache also has the records that the topic has rejected.
+    const reported = new Set(controlLog.problem() === null ? stored?.groups?.listed.map(({ group }) => group) : [])
+    const unreported = report?.groups?.listed.map(({ group }) => group).filter((group) => !reported.has(group)) ?? []
+    state.hasUnreportedGroups = this.#selectUnreported(unreported, monotonicMs).size > 0
+  }
+
   #planOwn(monotonicMs: number, wallMs: number): ReadonlyArray<ControlRecord> {
     const { controlLog, processId } = this.#parts
     const stored = ProcessReportRecord.get(controlLog.cached(), [processId])
     const report = this.#makeReport(monotonicMs, wallMs)
+    this.#checkUnreported(report, stored, monotonicMs)
     if (report === null) return stored === undefined ? [] : [ProcessReportRecord.tombstone([processId])]
     const [key, value] = ProcessReportRecord.make([processId], report)
     if (controlLog.cached().get(key) === value) return []
@@ -154,6 +166,7 @@ export const exchangeReports = Effect.fnUntraced(function*(
   const { controlLog, processId, state } = parts
   yield* Effect.addFinalizer(() => {
     state.peers = { ...UNKNOWN_PEERS, groupNames: state.peers.groupNames }
+    state.hasUnreportedGroups = false
     state.problems.report(UNKNOWN_OTHERS, [])
     if (ProcessReportRecord.get(controlLog.cached(), [processId]) === undefined) return Effect.void
     const write = controlLog.write([ProcessReportRecord.tombstone([processId])])

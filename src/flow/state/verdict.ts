@@ -38,7 +38,9 @@ const LeaderHeartbeat = Schema.Struct({
   /** When the check that has the stored findings began. */
   checkedAtMs: Schema.NullOr(Schema.Number),
   /** Every group was synced at this time or later. */
-  groupsSyncedAtMs: Schema.NullOr(Schema.Number)
+  groupsSyncedAtMs: Schema.NullOr(Schema.Number),
+  /** The leader has not managed to store a report about some groups, so a group without one need not be ready. */
+  hasUnreportedGroups: Schema.optionalKey(Schema.Boolean)
 })
 export type LeaderHeartbeat = typeof LeaderHeartbeat.Type
 

@@ -178,6 +178,8 @@ export class FlowState {
   /** For a flow with a site: when it was last seen to run unblocked, or to wait for that site. */
   settledAtMs = -Infinity
   peers: FlowPeers = UNKNOWN_PEERS
+  /** This process leads, and the control topic lacks its report about some groups. */
+  hasUnreportedGroups = false
   /** This process's status page, if it serves one. */
   url: string | null = null
   readonly leftOut = new LeftOutPeriods()

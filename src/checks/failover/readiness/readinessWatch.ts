@@ -144,7 +144,7 @@ class ReadinessWatch {
     { self: this },
     function*(this: ReadinessWatch, writer: VerdictWriter, verdict: ReadinessVerdict | null) {
       this.#storingSinceMs = yield* nowMs
-      const result = yield* Effect.result(writer.store(verdict))
+      const result = yield* Effect.result(writer.store(verdict, this.#parts.state.hasUnreportedGroups))
       this.#storeFailure = result._tag === "Failure" ? result.failure.message : null
       this.#storingSinceMs = null
       this.#own = verdict
