@@ -113,6 +113,14 @@ export class KeyTable<Name extends string> {
   }
 }
 
+/** Something scarce that a scan may need for its reads. Its other holders may be waiting for a large table, so the scan takes it first. */
+export interface ReadTurn {
+  readonly isTaken: () => boolean
+  readonly take: Effect.Effect<void>
+}
+
+const NO_READ_TURN: ReadTurn = { isTaken: () => true, take: Effect.void }
+
 /** Open while the process has no large table. */
 const largeTableTurn = Latch.makeUnsafe(true)
 
@@ -125,10 +133,11 @@ const largeTableTurn = Latch.makeUnsafe(true)
 export const scanSlices = Effect.fnUntraced(function*<Name extends string, A, E>(
   makeColumns: MakeColumns<Name>,
   maxKeys: number,
-  scan: (table: KeyTable<Name>) => Effect.Effect<A, E>
+  scan: (table: KeyTable<Name>) => Effect.Effect<A, E>,
+  readTurn: ReadTurn = NO_READ_TURN
 ): Effect.fn.Return<ReadonlyArray<A>, E, Scope.Scope> {
   const turn = { isHeld: false, isAwaited: false }
-  const takeTurn = (): boolean => turn.isHeld ||= largeTableTurn.closeUnsafe()
+  const takeTurn = (): boolean => turn.isHeld ||= readTurn.isTaken() && largeTableTurn.closeUnsafe()
   const hasRoom = (size: number): boolean => {
     if (size >= maxKeys) return false
     if (size < SMALL_KEYS) return true
@@ -142,6 +151,7 @@ export const scanSlices = Effect.fnUntraced(function*<Name extends string, A, E>
     results.push(yield* scan(table))
     const { from, to } = table.slice
     slice = { from: to, to: turn.isAwaited ? ALL.to : to + (to - from) }
+    if (turn.isAwaited) yield* readTurn.take
     while (turn.isAwaited && !takeTurn()) yield* largeTableTurn.await
     turn.isAwaited = false
   }

@@ -21,6 +21,7 @@ import { partitionNameOf } from "../../kafka/wire/partitionName.ts"
 import { NONE } from "../../kafka/wire/protocol/errorCodes.ts"
 import { isRetriable } from "../../kafka/wire/retry.ts"
 import { batchCalls } from "../../util/batchCalls.ts"
+import type { ReadTurn } from "../../util/keyTable.ts"
 
 const MIB = 1024 * 1024
 /** A fetch of at most this size only probes a log. Its caller keeps no batch, so it need not wait for a turn. */
@@ -138,7 +139,7 @@ class Link {
   }
 }
 
-const makeFetch = (link: Link, turn: { readonly isTaken: () => boolean; readonly take: Effect.Effect<void> }) => {
+const makeFetch = (link: Link, turn: ReadTurn) => {
   let sharedBytes = 0
   const fetch: FetchRetrying = Effect.fnUntraced(function*(options, at, from) {
     const isProbe = options.maxBytes <= SMALL_FETCH_BYTES
@@ -153,11 +154,15 @@ const makeFetch = (link: Link, turn: { readonly isTaken: () => boolean; readonly
   return fetch
 }
 
+interface PartitionFetches extends Record<"source" | "target", FetchRetrying> {
+  readonly turn: ReadTurn
+}
+
 /** Returns the effect that gives one partition's comparison its fetches. If it gets a turn, it keeps that until the scope closes. */
 export const planFetches = (source: Connection, target: Connection) => {
   const links = { source: new Link(source), target: new Link(target) }
   const turns = Semaphore.makeUnsafe(LARGE_PARTITIONS)
-  return Effect.gen(function*(): Effect.fn.Return<Record<"source" | "target", FetchRetrying>, never, Scope.Scope> {
+  return Effect.gen(function*(): Effect.fn.Return<PartitionFetches, never, Scope.Scope> {
     let isTaken = false
     yield* Effect.addFinalizer(() => isTaken ? turns.release(1) : Effect.void)
     const takeOnce = Effect.uninterruptibleMask((restore) =>
@@ -165,6 +170,6 @@ export const planFetches = (source: Connection, target: Connection) => {
     )
     // Both sides may need the turn at once.
     const turn = { isTaken: () => isTaken, take: Semaphore.makeUnsafe(1).withPermit(takeOnce) }
-    return { source: makeFetch(links.source, turn), target: makeFetch(links.target, turn) }
+    return { source: makeFetch(links.source, turn), target: makeFetch(links.target, turn), turn }
   })
 }

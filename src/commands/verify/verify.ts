@@ -326,7 +326,7 @@ const comparePartitions = (run: Run, plan: Plan, comparison: Comparison, prefixe
       Effect.flatMap((fetches) => {
         const source = { ...tracked.source, fetch: fetches.source }
         const target = { ...tracked.target, fetch: fetches.target }
-        return restartIfOvertaken(compare, { ...tracked, source, target }, group)
+        return restartIfOvertaken(compare, { ...tracked, source, target, fetchTurn: fetches.turn }, group)
       }),
       Effect.scoped,
       Effect.catch((error) => Effect.succeed(failGroup(group, error.message))),

@@ -38,8 +38,9 @@ for (const maxKeys of [3_000, 2_999, 100]) {
   })
 }
 
+const many = Array.from({ length: SMALL_KEYS + 1_000 }, (_, key) => digestKey(Buffer.from(`${key}`)))
+
 it("has one large table at a time, and reads the others' keys at most once more", async () => {
-  const many = Array.from({ length: SMALL_KEYS + 1_000 }, (_, key) => digestKey(Buffer.from(`${key}`)))
   let large = 0
   const scan = Effect.fnUntraced(function*(table: KeyTable<"key" | "count">) {
     for (const digest of many) table.add(digest)
@@ -54,4 +55,16 @@ it("has one large table at a time, and reads the others' keys at most once more"
   assert.deepStrictEqual(sizes.map(({ length }) => length), [1, 2, 2])
   for (const ofScan of sizes) assert.strictEqual(ofScan.reduce((a, b) => a + b), many.length)
   assert.lengthOf(await Effect.runPromise(scanAll), 1)
+})
+
+it("takes the turn for its reads before that for a large table, so that neither holder waits for the other", () => {
+  const events: Array<string> = []
+  const readTurn = { isTaken: () => events.includes("turn"), take: Effect.sync(() => void events.push("turn")) }
+  const scan = (table: KeyTable<"key" | "count">) =>
+    Effect.sync(() => {
+      for (const digest of many) table.add(digest)
+      events.push("scan")
+    })
+  Effect.runSync(scanSlices(makeColumns, Infinity, scan, readTurn))
+  assert.deepStrictEqual(events, ["scan", "turn", "scan"])
 })
