@@ -51,7 +51,14 @@ export const makeLaneReporter = (
   const partitionOf = (delivery: Delivery) =>
     state.partition(delivery.topic, delivery.partition, targetOf(delivery.topic))
   const admitLine = limitLines(FAILURE_LINES)
-  const logLeftOut = (delivery: Delivery, offsets: RangeSet, verb: "was" | "is", what: string, error: Error, wallMs: number): void => {
+  const logLeftOut = (
+    delivery: Delivery,
+    offsets: RangeSet,
+    verb: "was" | "is",
+    what: string,
+    error: Error,
+    wallMs: number
+  ): void => {
     const end = admitLine(wallMs)
     if (end === null) return
     log(

@@ -87,7 +87,8 @@ const readPeers = (parts: ProcessReportParts, monotonicMs: number): FlowPeers =>
 const findUnknownOthers = (parts: ProcessReportParts, monotonicMs: number): ReadonlyArray<FlowProblem> => {
   const { controlLog, flow, listOthers, mayHaveUnlisted } = parts
   const report = (reason: string): ReadonlyArray<FlowProblem> => [{
-    message: `a partition may be blocked in another process, and this one would not show it: "${flow.target}" ${reason}`,
+    message:
+      `a partition may be blocked in another process, and this one would not show it: "${flow.target}" ${reason}`,
     remedies: [{ text: `Read the status of each process, and check this one's connection to "${flow.target}"` }],
     cause: { cluster: "target" }
   }]

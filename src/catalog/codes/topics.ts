@@ -50,7 +50,7 @@ export const TOPIC_FINDINGS = {
     follows: ["source", "target"],
     isOnlyInCommands: true,
     about:
-      "The comparison could not be completed, so it is unknown whether the copy is exact. The message gives the cause, such as a request that has timed out or was denied. Keep the copy, fix that cause, and run the command again. On a slow link, one batch must arrive within `request.timeout.ms`."
+      "The comparison could not be completed, so it is unknown whether the copy is exact. The message gives the cause, such as a request that has timed out or was denied, or schema ids that cannot be checked. Keep the copy, fix that cause, and run the command again. On a slow link, one batch must arrive within `request.timeout.ms`."
   },
   "copies-deleted": {
     ...DAMAGE,

@@ -126,7 +126,8 @@ const reportLaterStart = (snapshot: TopicSnapshot, topic: string, partitions: Pa
     ? `keys of the compacted topic ${topic} are missing on "${target}", unless they were written again: it ${lacking}`
     : `"${target}" ${lacking}`
   const need = lacksKeys ? "builds its state from the topic" : "reads that far back"
-  const grant = `To have the size checked, unless the topic is tiered, grant DESCRIBE on the cluster "${target}"`
+  const grant =
+    `To have the size checked, unless the topic is tiered or its size could only be sampled, grant DESCRIBE on the cluster "${target}"`
   const replay = adviseRestoring(snapshot, topic, partitions)
   const retention = adviseOnRetention(snapshot, partitions[0]?.targetTopic ?? topic, excuses)
   const remedies = [

@@ -16,7 +16,16 @@ import { FLOW_ENDS, type FlowEnd, REPLACED_CLUSTER } from "../../flow/status/bro
 import { isNote, nameSubject, needsAttention } from "../../flow/status/problems.ts"
 import { toProblemStatus } from "../../flow/status/statusDocument.ts"
 import { START } from "../../topics/flowTopics.ts"
-import { BACKLOG, GUARANTEE, LEFT_OUT, makeLeftOutTest, OVERDUE, PAUSE, SIDELINED, UNKNOWN_OTHERS } from "./conditions.ts"
+import {
+  BACKLOG,
+  GUARANTEE,
+  LEFT_OUT,
+  makeLeftOutTest,
+  OVERDUE,
+  PAUSE,
+  SIDELINED,
+  UNKNOWN_OTHERS
+} from "./conditions.ts"
 import { countOf, countWithOmitted, type ReportedFlow, type SummarizedProblem, type SummaryFacts } from "./facts.ts"
 
 export interface Symptom {

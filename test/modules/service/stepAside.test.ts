@@ -5,6 +5,7 @@ import { makeLeadership } from "../../../src/flow/control/leader.ts"
 import { listProcesses } from "../../../src/flow/control/otherProcesses.ts"
 import { type FlowReach, listReachFindings, UNKNOWN_REACH } from "../../../src/flow/status/reach.ts"
 import type { Cluster } from "../../../src/kafka/wire/cluster.ts"
+import { describeGroups } from "../../../src/kafka/wire/messages/describeGroups.ts"
 import { makeFirstAnnouncement, StepAside } from "../../../src/service/stepAside.ts"
 import { makeEmbedded } from "../../kit/embedded/embedded.ts"
 import { itVirtual } from "../../kit/virtualTime.ts"
@@ -277,3 +278,21 @@ describe("a process that has stepped aside", () => {
       assert.deepStrictEqual(describeAll(), ["leads", "aside"])
     }))
 })
+
+itVirtual(
+  "a process may have unlisted others only while it cannot describe a group in which it is not alone",
+  () =>
+    Effect.gen(function*() {
+      const { pass, start, west } = yield* makeWorld
+      west.faults(({ apiKey }) => apiKey === describeGroups.key ? { kind: "loseRequest", then: "close" } : null)
+      const a = yield* start("a")
+      assert.isFalse(a.stepAside.mayHaveUnlisted())
+      const b = yield* start("b")
+      const readBoth = () => [a, b].map(({ stepAside }) => stepAside.mayHaveUnlisted())
+      yield* pass(5_000)
+      assert.deepStrictEqual(readBoth(), [true, true])
+      west.faults(() => null)
+      yield* pass(15_000)
+      assert.deepStrictEqual(readBoth(), [false, false])
+    })
+)

@@ -25,14 +25,15 @@ for (const maxKeys of [3_000, 2_999, 100]) {
   it(`puts every key in one slice with all its updates, with room for ${maxKeys}`, () => {
     const found: Array<number> = []
     let slices = 0
-    Effect.runSync(scanSlices(makeColumns, maxKeys, (table) => Effect.sync(() => {
-      addAll(table)
-      addAll(table)
-      slices++
-      assert.isAtMost(table.size, maxKeys)
-      assert.isTrue(table.columns.count.subarray(0, table.size).every((count) => count === 2))
-      found.push(...table.columns.key.subarray(0, table.size))
-    })))
+    Effect.runSync(scanSlices(makeColumns, maxKeys, (table) =>
+      Effect.sync(() => {
+        addAll(table)
+        addAll(table)
+        slices++
+        assert.isAtMost(table.size, maxKeys)
+        assert.isTrue(table.columns.count.subarray(0, table.size).every((count) => count === 2))
+        found.push(...table.columns.key.subarray(0, table.size))
+      })))
     assert.deepStrictEqual(found.toSorted((a, b) => a - b), [...digests.keys()])
     assert.strictEqual(slices === 1, maxKeys === digests.length)
   })

@@ -87,22 +87,31 @@ export class VerdictWriter {
   }
 
   /** Writes what is due. Without a verdict, the heartbeat only shows that the leader is working on one. */
-  readonly store = Effect.fnUntraced({ self: this }, function*(this: VerdictWriter, verdict: ReadinessVerdict | null, hasUnreportedGroups: boolean = false) {
-    const now = yield* nowMs
-    const stored = readVerdict(this.#controlLog.cached())
-    const isCurrent = verdict !== null
-    const changes = isCurrent
-      ? [...this.#planFindings(verdict, stored, now), ...this.#planLocations(verdict, stored, now)]
-      : []
-    this.#heartbeatAtMs ??= now
-    if (changes.length > 0 || isCurrent !== this.#wasCurrent || now - this.#heartbeatAtMs >= HEARTBEAT_INTERVAL_MS) {
-      const { checkedAtMs, groupsSyncedAtMs } = verdict ?? stored
-      const heartbeat = { atMs: yield* Clock.currentTimeMillis, isCurrent, checkedAtMs, groupsSyncedAtMs, ...hasUnreportedGroups && { hasUnreportedGroups } }
-      yield* this.#controlLog.write([...changes, planLeaderHeartbeat(heartbeat)])
-      for (const [key] of changes) this.#writtenAtMs.set(key, now)
-      this.#heartbeatAtMs = now
-      this.#wasCurrent = isCurrent
+  readonly store = Effect.fnUntraced(
+    { self: this },
+    function*(this: VerdictWriter, verdict: ReadinessVerdict | null, hasUnreportedGroups: boolean = false) {
+      const now = yield* nowMs
+      const stored = readVerdict(this.#controlLog.cached())
+      const isCurrent = verdict !== null
+      const changes = isCurrent
+        ? [...this.#planFindings(verdict, stored, now), ...this.#planLocations(verdict, stored, now)]
+        : []
+      this.#heartbeatAtMs ??= now
+      if (changes.length > 0 || isCurrent !== this.#wasCurrent || now - this.#heartbeatAtMs >= HEARTBEAT_INTERVAL_MS) {
+        const { checkedAtMs, groupsSyncedAtMs } = verdict ?? stored
+        const heartbeat = {
+          atMs: yield* Clock.currentTimeMillis,
+          isCurrent,
+          checkedAtMs,
+          groupsSyncedAtMs,
+          ...hasUnreportedGroups && { hasUnreportedGroups }
+        }
+        yield* this.#controlLog.write([...changes, planLeaderHeartbeat(heartbeat)])
+        for (const [key] of changes) this.#writtenAtMs.set(key, now)
+        this.#heartbeatAtMs = now
+        this.#wasCurrent = isCurrent
+      }
+      this.#comparedLocations = verdict?.locations ?? null
     }
-    this.#comparedLocations = verdict?.locations ?? null
-  })
+  )
 }

@@ -41,7 +41,7 @@ it(
       const parts: Array<Delivery> = []
       for (let next: Delivery | null = DELIVERY; next !== null;) {
         for (let n = 0; n < callsInTime && calls.canStart(Infinity); n++) {
-          const record = calls.start(Infinity)
+          const record = calls.start({ bytes: Infinity, findSpareBytes: () => 0 })
           calls.finish(record, await rules.chain.apply(record), 0)
         }
         const copied = await copyDelivery(next, { ...rules, outcomeAt: calls.outcomeAt })
