@@ -170,9 +170,12 @@ describe("promote", () => {
       return { ...world, release: () => void (isHeld = false) }
     })
 
-    /** The flow commits d while the groups move, and its marker arrives after that. `afterMove` runs then too. */
+    /**
+     * The flow commits d while the groups move, and its marker arrives after that. `afterMove` runs then too.
+     * A strict promotion does not move the groups without the marker.
+     */
     const promoteDuringCommit = Effect.fnUntraced(function*(afterMove = (_world) => {}) {
-      const world = yield* holdCopy("share")
+      const world = yield* holdCopy("share", { "failover.strict": false })
       const { east, loaded, release, west } = world
       const releaseOthers = Effect.sync(() => west.releaseMarkers(({ participant }) => participant.topic !== "orders"))
       yield* Effect.forkScoped(Effect.forever(Effect.delay(releaseOthers, 10)))
