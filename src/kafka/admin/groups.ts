@@ -164,18 +164,24 @@ const chunkByTopic = (offsets: ReadonlyArray<GroupPosition>): ReadonlyArray<Read
   splitIntoChunks([...byTopic(offsets).values()], ({ length }) => length, OFFSETS_PER_COMMIT)
     .flatMap((topics) => splitIntoChunks(topics.flat(), () => 1, OFFSETS_PER_COMMIT))
 
-/** Alters the offsets of an empty group. Brokers reject the request if the group has members. */
+/**
+ * Alters the offsets of an empty group. Brokers reject the request if the group has members.
+ * `onFailedAttempt` runs also if a retry succeeds. The coordinator may still carry such an attempt out, after later requests.
+ */
 export const alterGroupOffsets = (
   cluster: Cluster,
   groupId: string,
   kind: GroupKind,
-  offsets: ReadonlyArray<GroupPosition>
+  offsets: ReadonlyArray<GroupPosition>,
+  onFailedAttempt: () => void = () => {}
 ): Effect.Effect<AlterOffsetsResult, WireError> => {
   const alter = kind === "share" ? alterShareOffsets : alterConsumerOffsets
+  const attempt = (some: ReadonlyArray<GroupPosition>) =>
+    Effect.onError(alter(cluster, groupId, some), () => Effect.sync(onFailedAttempt))
   const destination = { kind: "group", key: groupId } as const
   return Effect.forEach(
     chunkByTopic(offsets),
-    (some) => cluster.retrying(alter(cluster, groupId, some), { destination })
+    (some) => cluster.retrying(attempt(some), { destination })
   )
     .pipe(Effect.map((results) => new Map(results.flatMap((some) => [...some]))))
 }

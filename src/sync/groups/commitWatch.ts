@@ -104,8 +104,10 @@ export class CommitWatch {
     this.#known.set(group, ofGroup.set(toKey(at), { offset, unconfirmed, term: this.#term }))
   }
 
-  confirm(group: string, at: TopicPartition, offset: number): void {
-    const unconfirmed = this.#known.get(group)?.get(toKey(at))?.unconfirmed.filter((other) => other !== offset) ?? []
+  /** `mayArriveAgain`: only a retry has succeeded, so the first attempt may yet undo a later commit. */
+  confirm(group: string, at: TopicPartition, offset: number, { mayArriveAgain }: { readonly mayArriveAgain: boolean }): void {
+    const sent = this.#known.get(group)?.get(toKey(at))?.unconfirmed ?? []
+    const unconfirmed = mayArriveAgain ? sent : sent.filter((other) => other !== offset)
     this.#known.get(group)?.set(toKey(at), { offset, unconfirmed, term: this.#term })
   }
 

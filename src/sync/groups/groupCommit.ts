@@ -111,9 +111,10 @@ type CommitOutcomes = ReadonlyMap<string, CommitFailure | null>
 export const commitGroup = Effect.fnUntraced(function*(
   cluster: Cluster,
   { id, kind }: CommittingGroup,
-  offsets: ReadonlyArray<GroupPosition>
+  offsets: ReadonlyArray<GroupPosition>,
+  onFailedAttempt?: () => void
 ): Effect.fn.Return<CommitOutcomes, WireError> {
-  const result = yield* Effect.result(alterGroupOffsets(cluster, id, kind, offsets))
+  const result = yield* Effect.result(alterGroupOffsets(cluster, id, kind, offsets, onFailedAttempt))
   const isUnexplained = kind === "share" && (Result.isFailure(result) ||
     result.success.values().some((error) =>
       error !== null && !isGroupActiveError(error) && error.class !== "authorization"
@@ -132,7 +133,8 @@ export type CommitMode = boolean | "validate"
 
 export type CommitOffsets = (
   group: CommittingGroup,
-  offsets: ReadonlyArray<GroupPosition>
+  offsets: ReadonlyArray<GroupPosition>,
+  onFailedAttempt?: () => void
 ) => Effect.Effect<CommitOutcomes, WireError>
 
 /** Kafka cannot validate a commit, so this checks what the coordinator would. It returns only the failures. */
@@ -171,4 +173,4 @@ const makeValidation = Effect.fnUntraced(function*(cluster: Cluster): Effect.fn.
 export const openCommits = (cluster: Cluster, mode: CommitMode): Effect.Effect<CommitOffsets> =>
   mode === "validate"
     ? makeValidation(cluster)
-    : Effect.succeed((group, offsets) => mode ? commitGroup(cluster, group, offsets) : Effect.succeed(new Map()))
+    : Effect.succeed((...commit) => mode ? commitGroup(cluster, ...commit) : Effect.succeed(new Map()))

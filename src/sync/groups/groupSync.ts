@@ -229,9 +229,10 @@ const commitWatched = Effect.fnUntraced(function*(
   const { commitOffsets, synced } = options
   const { group, isLocal, targetPositions } = one
   acceptOffsets(options, one, offsets)
-  const outcomes = yield* commitOffsets(group, offsets)
+  let mayArriveAgain = false
+  const outcomes = yield* commitOffsets(group, offsets, () => void (mayArriveAgain = true))
   const committed = offsets.filter((at) => outcomes.get(partitionNameOf(at)) === null)
-  for (const at of committed) synced.commits.confirm(group.id, at, at.offset)
+  for (const at of committed) synced.commits.confirm(group.id, at, at.offset, { mayArriveAgain })
   if (isLocal && committed.length === offsets.length) {
     yield* synced.controlLog.write(planAcceptance(group.id, [...targetPositions.values(), ...committed]))
   }
