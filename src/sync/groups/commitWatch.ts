@@ -105,7 +105,12 @@ export class CommitWatch {
   }
 
   /** `mayArriveAgain`: only a retry has succeeded, so the first attempt may yet undo a later commit. */
-  confirm(group: string, at: TopicPartition, offset: number, { mayArriveAgain }: { readonly mayArriveAgain: boolean }): void {
+  confirm(
+    group: string,
+    at: TopicPartition,
+    offset: number,
+    { mayArriveAgain }: { readonly mayArriveAgain: boolean }
+  ): void {
     const sent = this.#known.get(group)?.get(toKey(at))?.unconfirmed ?? []
     const unconfirmed = mayArriveAgain ? sent : sent.filter((other) => other !== offset)
     this.#known.get(group)?.set(toKey(at), { offset, unconfirmed, term: this.#term })

@@ -121,7 +121,7 @@ describe("a config that lets the broker delete copies", () => {
         if (when === "after") yield* replayLast
         assert.strictEqual(west.read("prices"), "dd")
         yield* run("verify --incremental --topics prices", 1)
-        ;(yield* run("promote", 1)).find("differences", "prices")
+        ;(yield* run("promote", 1)).find("not-compared", "prices")
         const [, replay, compare] = listInPlace((yield* run("check")).find("copy-changed", "prices"))
         yield* follow({ remedies: [replay!] })
         yield* catchUp

@@ -56,7 +56,7 @@ describe("a standby whose groups are not synced", () => {
       assert.match(out, /\[groups-not-synced\].*group app/, out + err)
       const config = { ...yield* loadConfig(file, {}), http: null }
       const start = Effect.provide(startService(config, { untilCaughtUp: false }), Logger.layer([]))
-      const { failover, findings } = yield* (yield* watchVerdict({ ...world, start }))(true)
+      const { failover, findings } = yield* (yield* watchVerdict({ ...world, start }))(false)
       assert.include(listCodes({ findings }), "groups-not-synced")
       assert.isNull(failover.groupsSyncedAt)
     })))

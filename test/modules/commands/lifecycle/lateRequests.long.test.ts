@@ -248,7 +248,7 @@ describe("a late IncrementalAlterConfigs", () => {
           const { status } = yield* start
           yield* until(() => configOn(standby, "retention.ms") === "172800000")
           yield* Effect.sleep("1 minute")
-          assert.notMatch(JSON.stringify(yield* status) + log.join("\n"), /did not set|changed on the standby/)
+          assert.notMatch(JSON.stringify(yield* status) + log.join("\n"), /did not set|changed on the target/)
           yield* run(`promote --to ${isReversed ? "east" : "west"}`)
         })
     )
@@ -307,7 +307,7 @@ describe("a late IncrementalAlterConfigs", () => {
       yield* changeTwice(world, west, east)
       yield* Effect.sleep("65 seconds")
       east.configure("topic", "orders", { "retention.ms": "86400000" })
-      yield* until(() => log.some((line) => line.includes("changed on the standby")))
+      yield* until(() => log.some((line) => line.includes("changed on the target")))
     }))
 
   itVirtual("of promote does not overwrite the timestamps of the copies after resume", () =>
