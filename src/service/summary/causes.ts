@@ -78,12 +78,13 @@ const findOnset = ({ problem: { cause, foundAt, sinceMs } }: Symptom): number | 
 
 /** A problem that is older than the outage will outlast it, and so keeps its own headline. */
 const findOutage = (outages: ReadonlyArray<Outage>, symptom: Symptom): Outage | undefined => {
-  const { follows, problem: { cause, owner } } = symptom
+  const { follows, problem: { cause, instance, owner } } = symptom
   const possible = outages.filter(({ end }) => follows.includes(end))
+  // Each start finds its reason again, however long the flow has been retrying. Another process has another clock.
+  const isUndated = owner.shownAs === "state" || instance !== undefined
   const isNamed = ({ end, isTotal, problems }: Outage) =>
     problems.some((one) => one.cause?.broker === cause?.broker) ||
-    // Each start finds its reason again, however long the flow has been retrying.
-    (owner.shownAs === "state" && isTotal && cause?.cluster === end)
+    (isUndated && isTotal && cause?.cluster === end)
   const isLater = ({ sinceMs }: Outage) => (findOnset(symptom) ?? Infinity) >= sinceMs - DETECTION_MS
   // Only one cluster has such a symptom, and one broker is enough for it.
   if (follows.length === 1) return possible.find((outage) => isNamed(outage) || isLater(outage))

@@ -80,9 +80,13 @@ const gatherFacts = (
 }
 
 /** Takes this process's own facts. */
-const addOtherProcesses = (own: SummaryFacts, { leftOut, peers }: FlowState): SummaryFacts => {
+const addOtherProcesses = (own: SummaryFacts, state: FlowState): SummaryFacts => {
   const { flow, makeCommand, wallMs } = own
+  const { leftOut, peers } = state
+  // After a failover the leader's tasks have nothing to do, and keep the last result that they had in the source's outage.
+  const isIdle = state.isUnprotected(wallMs)
   const problems = selectPeerProblems(own.problems, peers)
+    .filter(({ owner }) => !(isIdle && owner.shownAs === "task"))
   const periods = [...leftOut.list(wallMs), ...peers.leftOut]
   return {
     ...own,
