@@ -55,6 +55,7 @@ describe("a backlog of a topic that a share group reads", () => {
       const world = yield* makeRecoveryWorld(["jobs"], {
         "replication.policy": "default",
         "sync.group.offsets.enabled": false,
+        "sync.topic.acls.enabled": false,
         "emit.checkpoints.enabled": false
       })
       yield* startShareGroup(world.east, "jobs", 0)
