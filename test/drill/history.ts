@@ -14,7 +14,7 @@ import { drawNeighbors, simplifyScene } from "./neighbors/draws.ts"
 import { type NeighborHistory, runNeighbors } from "./neighbors/run.ts"
 import type { Violation } from "./oracle/violation.ts"
 import { recover } from "./recovery.ts"
-import { drawMinimalFile, drawOldClusters, drawSetup, type Setup, simplifySetup } from "./setup.ts"
+import { drawMinimalFile, drawOldClusters, drawSetup, isReversible, type Setup, simplifySetup } from "./setup.ts"
 import { ACCEPTED } from "./standby/acceptance.ts"
 import { simplifyStep, type Step } from "./steps.ts"
 import { BOTH_SITES, HEALTHY, INJURED, NEIGHBORS, THEMES } from "./themes.ts"
@@ -87,13 +87,15 @@ export const drawHistory = (seed: number, chosenTheme?: string): History => {
     settings: drawLaterSettings(seed, setup),
     waitsForClusters: new Dice(seed, "waits").chance(0.4)
   })
+  const final = drawMinimalFile(new Dice(seed, "minimal"), varied, THEMES[theme]!)
+  const isPossible = (entry: string) => isReversible(final) || !entry.split("+").includes("reverse")
   return {
     about: theme,
     seed,
-    setup: drawMinimalFile(new Dice(seed, "minimal"), varied, THEMES[theme]!),
+    setup: final,
     steps: [
       ...drawPrologue(dice, setup),
-      ...openings === undefined ? [] : drawFrom(openings.split(" ")),
+      ...openings === undefined ? [] : drawFrom(openings.split(" ").filter(isPossible)),
       ...Array.from({ length: dice.int(...THEMES[theme]!.length ?? [14, 30]) }, drawStep).flat(),
       ...endings === undefined ? [] : drawFrom(endings.split(" "))
     ]

@@ -159,6 +159,10 @@ export const reverseRoute = (route: Route): Route => ({
 const keepsNames = ({ layout, settings }: Setup): boolean =>
   layout !== "two-way" && settings["replication.policy"] === undefined
 
+/** As docs/reference/cli.md lists it. */
+export const isReversible = (setup: Setup): boolean =>
+  keepsNames(setup) && setup.settings["delivery.guarantee"] !== "at-least-once"
+
 export const listRoutes = (setup: Setup, prefix: string): ReadonlyArray<Route> => {
   const route = (flow: string, source: Side, topic: string): Route => ({
     flow: prefix + flow,

@@ -6,7 +6,7 @@ export interface Theme {
   readonly weight: number
   /** Keys of draws.ts; a repeated one is more likely, and `a+b` is one after the other. Absent: a random third of all kinds. */
   readonly steps?: string
-  /** The steps that precede those, joined by `+`. With several entries, one is drawn. */
+  /** The steps that precede those, joined by `+`. With several entries, one is drawn. `reverse` needs a flow that allows it. */
   readonly openings?: string
   /** The steps that follow those, joined by `+`. With several entries, one is drawn. */
   readonly endings?: string
