@@ -5,7 +5,7 @@
  */
 import { Effect } from "effect"
 import type { Registry, RegistryCall } from "./registry.ts"
-import type { Part, SchemaId } from "./wireFormat.ts"
+import { ID_PREFIX_BYTES, type Part, type SchemaId } from "./wireFormat.ts"
 
 export interface IdRange {
   readonly first: number
@@ -45,6 +45,47 @@ export const findHiddenId = (
     // One corrupt record must not release the others.
     return 2 * possible.length >= unknown.length ? possible[0] : undefined
   })
+}
+
+/** Kafka Streams appends a window's start, that and a sequence number, or a session's end and start. */
+const WINDOWED_INTEGER_BYTES: ReadonlyArray<number> = [12, 16, 20]
+const INTEGER_BYTES = 4
+/** The first three bytes of a timestamp of the years 2004 to 2074 are 1 or 2. */
+const isTimestampAt = (bytes: Buffer, at: number): boolean =>
+  bytes[at] === 0 && bytes[at + 1] === 0 && (bytes[at + 2] === 1 || bytes[at + 2] === 2)
+
+/**
+ * Remembers how a topic's keys or values begin, across fetches, for as long as all have one length. Such payloads are of one
+ * kind, so the others show what one with an apparent id is. Among other lengths they show nothing: a producer may have changed
+ * its serializer. A record may be added more than once.
+ */
+export class FixedWidthSample {
+  readonly #part: Part
+  /** The first five bytes as a number, which is the id if they are a prefix. Null once two lengths differ. */
+  #heads: Set<number> | null = new Set()
+  #length = 0
+
+  constructor(part: Part) {
+    this.#part = part
+  }
+
+  add(bytes: Buffer, at: number, length: number): void {
+    if (this.#heads === null || length <= 0) return
+    this.#length ||= length
+    if (length !== this.#length || length < ID_PREFIX_BYTES) this.#heads = null
+    else if (this.#heads.size <= MAX_SCHEMAS) {
+      const isWindowed = this.#part === "key" && WINDOWED_INTEGER_BYTES.includes(length) &&
+        isTimestampAt(bytes, at + INTEGER_BYTES)
+      // No registry issues the id 0.
+      this.#heads.add(isWindowed ? 0 : bytes.readUIntBE(at, ID_PREFIX_BYTES))
+    }
+  }
+
+  /** False if the payloads so far are other data than a schema's. */
+  mayBeSerialized(readIssued: RegistryCall<IdRange>): RegistryCall<boolean> {
+    if (this.#heads === null) return Effect.succeed(true)
+    return Effect.map(findHiddenId([...this.#heads], readIssued), (id) => id !== undefined)
+  }
 }
 
 export const describeHiddenId = (source: Registry, topic: string, part: Part, id: SchemaId): string =>

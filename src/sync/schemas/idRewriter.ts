@@ -74,6 +74,7 @@ export class IdRewriter {
     length: number,
     inHeader: boolean
   ): Buffer | SchemaIdCandidate | null {
+    if (!inHeader) ids.sample.add(bytes, at, length)
     const size = measurePrefix(bytes, at, length, inHeader)
     if (size === 0 || ids.rule === "never") return null
     const id = size === ID_PREFIX_BYTES ? readId(bytes, at) : ids.readGuid(bytes, at)

@@ -8,7 +8,7 @@ import { Effect } from "effect"
 import { type SchemaCopier, SchemasUnavailable, type TargetId, type TopicSubject } from "./copier.ts"
 import type { RegistryError } from "./registry.ts"
 import { type BodyCheck, makeBodyCheck } from "./bodyChecks.ts"
-import { describeHiddenId, findHiddenId } from "./hiddenIds.ts"
+import { describeHiddenId, findHiddenId, FixedWidthSample } from "./hiddenIds.ts"
 import { encodePrefix, hasBytesAt, type Part, readGuid, type SchemaId } from "./wireFormat.ts"
 
 export type LookupError = SchemasUnavailable | RegistryError
@@ -67,6 +67,7 @@ export class PartIds {
   readonly plainLongs = new Set<number>()
   /** With an example of each. */
   readonly omissions = new Map<Omission, SchemaId>()
+  readonly sample: FixedWidthSample
   #hasMisfitLong = false
   #lastGuid = ""
   #lastGuidPrefix: Buffer | null = null
@@ -74,6 +75,7 @@ export class PartIds {
   constructor(part: Part, rule?: PartIds["rule"]) {
     this.part = part
     this.rule = rule
+    this.sample = new FixedWidthSample(part)
   }
 
   /** True if every long so far could be serialized data. One that cannot shows that all are longs. */
@@ -195,9 +197,11 @@ export class TopicIds {
     { self: this },
     function*(this: TopicIds, part: Part, unknown: ReadonlyArray<SchemaIdCandidate>) {
       const inPayloads = unknown.filter(({ form }) => form === "payload").map(({ id }) => Number(id))
-      const hidden = unknown.find(({ form }) => form === "header")?.id ??
-        (yield* findHiddenId(inPayloads, this.#copier.readIssuedIds))
+      const { readIssuedIds } = this.#copier
+      const inHeader = unknown.find(({ form }) => form === "header")?.id
+      const hidden = inHeader ?? (yield* findHiddenId(inPayloads, readIssuedIds))
       if (hidden === undefined) return
+      if (inHeader === undefined && !(yield* this[part].sample.mayBeSerialized(readIssuedIds))) return
       return yield* new SchemasUnavailable({ what: describeHiddenId(this.#copier.source, this.#topic, part, hidden) })
     }
   )

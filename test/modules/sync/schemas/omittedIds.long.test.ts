@@ -57,6 +57,30 @@ describe.concurrent("a subject that ACLs hide", () => {
       assert.deepStrictEqual(world.records("east.a").map(({ value }) => value), values)
     }))
 
+  it.live("does not block binary keys of one length that start like an issued id, and blocks a schema's after text", () =>
+    Effect.gen(function*() {
+      const world = yield* makeKarapaceWorld(/^$/)
+      const value = Buffer.from("v")
+      const windowed = Buffer.concat([Buffer.of(0, 0, 0, 1), long(1_800_000_000_000)])
+      const uuids = [0x9c, 0x41, 0xe7].map((byte) => Buffer.alloc(16, byte))
+      const likeId = framed(70_000, "elevenbytes")
+      const texts = ["first value", "other value", "a longer value"].map((text) => ({ value: Buffer.from(text) }))
+      world.write("windows", [{ key: windowed, value }])
+      world.write("uuids", uuids.map((key) => ({ key, value })))
+      world.write("a", texts)
+      yield* world.run
+      yield* world.untilCount("east.windows", 1)
+      yield* world.untilCount("east.uuids", uuids.length)
+      yield* world.untilCount("east.a", texts.length)
+      world.write("uuids", [{ key: likeId, value }])
+      world.write("a", [{ value: framed(world.id, TEXT) }])
+      yield* world.untilCount("east.uuids", uuids.length + 1)
+      yield* world.untilLogged(/a-0 .*hides from the mirror/)
+      assert.deepStrictEqual(world.records("east.windows").map(({ key }) => key), [windowed])
+      assert.deepStrictEqual(world.records("east.uuids").map(({ key }) => key), [...uuids, likeId])
+      assert.lengthOf(world.records("east.a"), texts.length)
+    }))
+
   it.live("has its ids translated in keys of 8 bytes too, once the grant has let a value pass", () =>
     Effect.gen(function*() {
       const world = yield* makeKarapaceWorld(/^open-/)
