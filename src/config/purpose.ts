@@ -14,17 +14,24 @@ export const isFailoverDisabled = ({ control }: Pick<ResolvedFlow, "control">): 
   control.writtenFailoverEnabled === false
 
 /**
- * The clusters on which the flows without a failover depend: each is linked to several others, by at least half of those flows.
- * Their other clusters are sites, whose outage is ordinary.
+ * The clusters on which the flows without a failover depend. Of a flow's two clusters, that is the one which is linked to more
+ * others, or both if they are level. Of two that are linked only to each other, it is the target of their first flow. The other
+ * clusters are sites, whose outage is ordinary. Disabled flows count, so that a site's maintenance changes no role.
  */
 export const findCentres = (flows: ReadonlyArray<ResolvedFlow>): ReadonlySet<string> => {
-  const collecting = flows.filter((flow) => flow.enabled && isFailoverDisabled(flow))
-  const links = collecting.flatMap((
-    { source, target }
-  ) => [{ own: source, other: target }, { own: target, other: source }])
-  return new Set(
-    Map.groupBy(links, ({ own }) => own).entries().flatMap(([alias, own]) =>
-      2 * own.length >= collecting.length && new Set(own.map(({ other }) => other)).size > 1 ? [alias] : []
-    )
-  )
+  const collecting = flows.filter(isFailoverDisabled)
+  const links = new Map<string, Set<string>>()
+  for (const { source, target } of collecting) {
+    links.set(source, (links.get(source) ?? new Set<string>()).add(target))
+    links.set(target, (links.get(target) ?? new Set<string>()).add(source))
+  }
+  const countLinks = (alias: string): number => links.get(alias)?.size ?? 0
+  const centres = new Set<string>()
+  for (const { source, target } of collecting) {
+    const most = Math.max(countLinks(source), countLinks(target))
+    if (most > 1) {
+      for (const alias of [source, target]) if (countLinks(alias) === most) centres.add(alias)
+    } else if (!centres.has(source)) centres.add(target)
+  }
+  return centres
 }

@@ -25,7 +25,7 @@ const MERGE = {
   "transforms.merge.replacement": "sales"
 }
 
-const makeRetailer = Effect.fnUntraced(function*(protocol: string) {
+const makeRetailer = Effect.fnUntraced(function*(protocol: string, names = ["north", "south"]) {
   const centre = yield* startCluster("centre", 1, 1)
   const shops = { north: yield* startCluster("north", 2, 1), south: yield* startCluster("south", 3, 1) }
   centre.write("prices", "p")
@@ -35,7 +35,7 @@ const makeRetailer = Effect.fnUntraced(function*(protocol: string) {
     yield* shop.consumeThrough("till", "sales", "a")
   }
   const shared = { "failover.enabled": false, "group.protocol": protocol, "tasks.max": 1 }
-  const flows = Object.keys(shops).flatMap((shop) => [
+  const flows = names.flatMap((shop) => [
     { name: `sales-${shop}`, source: shop, target: "centre", topics: ["sales"], ...shared, ...MERGE },
     { name: `prices-${shop}`, source: "centre", target: shop, topics: ["prices"], ...shared }
   ])
@@ -133,6 +133,19 @@ test("a process is not ready if the centre is down, if it reaches no site, or wh
 
   north.append("sales", 0, [{ value: "x".repeat(3_000_000) }])
   assert.match(readiness(yield* watch(75)).reasons.join(), /^flow sales-north is blocked/)
+})
+
+test("with a single site, a process is ready without that site, but not without the centre", function*() {
+  const { centre, file, north } = yield* makeRetailer("consumer", ["north"])
+  const { metrics, watch } = yield* startProcess(file)
+  yield* watch(30)
+  assert.match(yield* metrics, /^onceover_cluster_is_site\{.*"centre".*\} 0$/m)
+  north.stopBroker(1)
+  assertReady(yield* watch(90))
+  north.startBroker(1)
+  assertReady(yield* watch(90))
+  centre.stopBroker(1)
+  assert.isFalse(readiness(yield* watch(90)).ready)
 })
 
 test("check --flow needs only that flow's clusters", function*() {
