@@ -6,12 +6,15 @@ import { makeCommand } from "../flow/findings/commandText.ts"
 import type { Remedy } from "../flow/findings/finding.ts"
 import { inOrder } from "../flow/findings/remedy.ts"
 
+/** A service needs an enabled flow, so only then can a reload stop this one. */
+export const hasOtherEnabledFlows = (config: ResolvedConfig, { name }: Pick<ResolvedFlow, "name">): boolean =>
+  config.flows.some((other) => other.enabled && other.name !== name)
+
 /** `goal` opens the first step. `settings` are what the flow needs from then on. */
 const adviseOnFreshStart = (config: ResolvedConfig, flow: ResolvedFlow, goal: string, settings: string) => {
   const { name } = flow.reverses ?? flow
   const reload = adviseReload(config.path)
-  // A file needs an enabled flow.
-  const hasOthers = config.flows.some((other) => other.enabled && other.name !== name)
+  const hasOthers = hasOtherEnabledFlows(config, { name })
   return inOrder(
     { text: `${goal}, ${hasOthers ? `set enabled: false on flow ${name}, and ${reload}` : "stop the flow"}` },
     { text: "Once it has stopped", command: makeCommand("retire", config.path, { flow: name, yes: true }) },

@@ -4,6 +4,7 @@
  */
 import { Effect } from "effect"
 import { inStep } from "../progress.ts"
+import { adviseReload } from "../../config/noFile.ts"
 import { isFailoverDisabled } from "../../config/purpose.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
 import { type CommandError, refuse } from "../../flow/commands/sender.ts"
@@ -24,6 +25,7 @@ import type { TopicSnapshot } from "../../checks/failover/snapshot.ts"
 import { isComparable, toNames } from "../../checks/failover/topicInventory.ts"
 import { CATALOG } from "../../catalog/catalog.ts"
 import { aboutFlow, type Finding, makeFinding } from "../../flow/findings/finding.ts"
+import { hasOtherEnabledFlows } from "../../topics/freshStart.ts"
 import { listTopics } from "../../util/plural.ts"
 import { readReadiness } from "../session/readiness.ts"
 
@@ -97,16 +99,30 @@ const planInFlow = Effect.fnUntraced(function*(config: ResolvedConfig, flow: Res
 const isTargetDown = (error: unknown): boolean =>
   error instanceof ClusterUnusable && error.end === "target" && isOutage(error)
 
-const planWithoutTarget = (config: ResolvedConfig, flow: ResolvedFlow, outage: Error) =>
-  Effect.map(
-    planSourceRetirement(config, flow, outage),
-    (plan) => ({ ...plan, fence: Effect.void, findings: [], hasReverseFlow: false, writeBlocks: [] })
+/** A flow that waits for a cluster is a member of no group, so only the file shows that no service will start it again. */
+const refuseEnabled = (config: ResolvedConfig, flow: ResolvedFlow, problem: string): CommandError =>
+  refuse(
+    `${problem}, so a service may still be retrying the flow. Set enabled: false on flow ${flow.name}, and ${
+      hasOtherEnabledFlows(config, flow) ? adviseReload(config.path) : "stop the service"
+    }. Once the flow has stopped, run retire again`
   )
+
+const planWithoutTarget = Effect.fnUntraced(function*(config: ResolvedConfig, flow: ResolvedFlow, outage: Error) {
+  if (flow.enabled) {
+    return yield* refuseEnabled(config, flow, `"${flow.target}" cannot be reached and the flow is enabled`)
+  }
+  const plan = yield* planSourceRetirement(config, flow, outage)
+  return { ...plan, fence: Effect.void, findings: [], hasReverseFlow: false, writeBlocks: [] }
+})
 
 const retire = Effect.fnUntraced(
   function*(config: ResolvedConfig, flow: ResolvedFlow, { force = false, yes }: RetireRequest) {
     if (flow.reverses !== undefined) {
       return yield* refuse(`a reverse flow is retired with its flow, ${flow.reverses.name}`)
+    }
+    // The service of many sites keeps running while one of them is retired.
+    if (flow.enabled && isFailoverDisabled(flow) && hasOtherEnabledFlows(config, flow)) {
+      return yield* refuseEnabled(config, flow, "the flow is enabled")
     }
     // A standby may have the only record of a promotion, so its flow is never retired without it.
     const own = yield* Effect.catchIf(

@@ -109,6 +109,28 @@ describe("one service for many shops", () => {
       })
   )
 
+  itVirtual("does not retire the enabled flows of a shop that is only offline", () =>
+    Effect.gen(function*() {
+      const { central, file, open, retire, sell, shops, start, untilPrices } = yield* makeWorld
+      yield* open("shop1")
+      yield* Effect.scoped(Effect.andThen(start, Effect.andThen(sell("shop1"), untilPrices("shop1", "ab"))))
+      shops.get("shop1")!.stopBroker(1)
+      yield* start
+      yield* Effect.sleep("1 minute")
+      const assertRefused = Effect.fnUntraced(function*(flow: string, step: string) {
+        const { code, err } = yield* retire(flow)
+        assert.strictEqual(code, 1)
+        assert.include(err.replaceAll(/\s+/g, " "), `Set enabled: false on flow ${flow}, and ${step}`)
+      })
+      for (const flow of listShopFlows("shop1")) yield* assertRefused(flow, "")
+      file.configure(["shop1-sales"], { enabled: false })
+      yield* assertRefused("shop1-prices", "stop the service")
+      shops.get("shop1")!.startBroker(1)
+      central.write("prices", "c")
+      yield* untilPrices("shop1", "abc")
+      yield* sell("shop1")
+    }))
+
   itVirtual("lets a running flow join a topic that the flow of a later shop has created", () =>
     Effect.gen(function*() {
       const { file, open, reload, sell, shops, start } = yield* makeWorld
