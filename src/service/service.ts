@@ -128,9 +128,7 @@ export const startService = Effect.fnUntraced(
     const started = Fiber.join(yield* Effect.forkDetach(awaitFirstStarts(prepared)))
     prepared = []
     if (options.untilCaughtUp) return { status, started, ended: Effect.andThen(started, awaitAllCaughtUp(running)) }
-    const reloads = yield* Effect.forkScoped(
-      Effect.andThen(started, followReloads(running, options, start))
-    )
+    const reloads = yield* Effect.forkScoped(followReloads(running, options, start))
     const lastEnded = Effect.flatMap(Fiber.await(reloads), () => awaitAll(running.flows))
     const end = Effect.flatMap(
       Effect.raceFirst(lastEnded, Deferred.await(noFlowStarted)),
@@ -346,8 +344,9 @@ const reload = Effect.fnUntraced(
     )
     const outdated = flows.filter(({ handle: { flow } }) => changed.has((flow.reverses ?? flow).name))
     const kept = new Map(flows.filter((one) => !outdated.includes(one)).map((one) => [one.handle.flow.name, one]))
-    // The service has started, so a flow whose first start failed must go on retrying even if it is the only one left.
+    // The service counts as started from now on, so a flow whose first start fails goes on retrying even if it is the only one left.
     for (const one of kept.values()) one.startup = "passed"
+    for (const { firstStart } of flows) yield* Deferred.succeed(firstStart, null)
     yield* stop(outdated, config.shutdownTimeoutMs)
     // Uninterruptible, so that a shutdown finds every flow that was started.
     yield* Effect.uninterruptible(Effect.gen(function*() {

@@ -30,7 +30,7 @@ const configOf = (flows: ReadonlyArray<Plain>, top: Plain = {}): Effect.Effect<R
     return config
   })
 
-/** A flow with `tasks.max: 9` fails to start. */
+/** A flow with `tasks.max: 9` fails to start, and the start of one with `tasks.max: 8` never ends. */
 const start = Effect.fnUntraced(function*(flows: ReadonlyArray<Plain>) {
   const events: Array<string> = []
   const lines: Array<string> = []
@@ -38,6 +38,7 @@ const start = Effect.fnUntraced(function*(flows: ReadonlyArray<Plain>) {
   const run: RunFlow = (_, { flow: { name, tasksMax }, started, state, stopping }) =>
     Effect.gen(function*() {
       if (tasksMax === 9) return yield* new ProducerRefused({ what: "no route" })
+      if (tasksMax === 8) return yield* Effect.never
       events.push(`start ${name}`)
       flowStates.set(name, new WeakRef(state))
       state.setState("running", null, 0)
@@ -111,6 +112,14 @@ describe("a reload", () => {
       yield* reload([failing])
       yield* TestClock.adjust("10 seconds")
       assert.deepStrictEqual(yield* reload([flow("b")]), ["b running"])
+    }))
+
+  it.effect("does not wait for a flow's first start", () =>
+    Effect.gen(function*() {
+      const silent = flow("silent", { "tasks.max": 8 })
+      const { reload } = yield* start([silent])
+      assert.deepStrictEqual(yield* reload([silent, flow("new")]), ["silent starting", "new running"])
+      assert.deepStrictEqual(yield* reload([flow("new")]), ["new running"])
     }))
 
   it.effect("changes nothing if no flow is enabled, and names the settings that need a restart", () =>
