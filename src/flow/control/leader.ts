@@ -109,7 +109,7 @@ const PROTOCOL = "control"
  * puts the members' heartbeats in step, so the fifth after a member's last one comes just after its session has expired.
  */
 const HEARTBEAT_FRACTION = 0.21
-/** An idle flow's only member still renews its lease in time if a round trip takes a second. */
+/** The longest interval of an idle flow's only member. A slow link shortens it. */
 const IDLE_HEARTBEAT_FRACTION = 0.45
 const MARGIN_FRACTION = 1 / 6
 const RETRY_MS = 500
@@ -147,6 +147,8 @@ class Member implements Election {
   #electionFailed = false
   /** When the lease ends, on the monotonic clock. */
   #leaseEndMs = 0
+  /** Of the request that last renewed the lease. */
+  #roundTripMs = 0
   /** When this member was last without a lease, and when it last was because its lease had expired. */
   #withoutLeaseAtMs = -Infinity
   #expiredAtMs = -Infinity
@@ -251,7 +253,16 @@ class Member implements Election {
    */
   #renewLease(sentAt: number, receivedAt: number): void {
     this.#leaseEndMs = sentAt + this.#sessionMs * (1 - MARGIN_FRACTION)
+    this.#roundTripMs = receivedAt - sentAt
     this.#setLeading(this.#isElected && receivedAt < this.#leaseEndMs)
+  }
+
+  /** The lease must cover the last round trip, the interval, and the next round trip, which may take twice as long. */
+  #chooseHeartbeatIntervalMs(isIdle: boolean): number {
+    const usualMs = this.#sessionMs * HEARTBEAT_FRACTION
+    if (!isIdle) return usualMs
+    const spareMs = this.#sessionMs * (1 - MARGIN_FRACTION) - 3 * this.#roundTripMs
+    return Math.max(usualMs, Math.min(spareMs, this.#sessionMs * IDLE_HEARTBEAT_FRACTION))
   }
 
   /** Suspends leadership when the lease expires. */
@@ -277,8 +288,8 @@ class Member implements Election {
         if (next === "wait") yield* Effect.sleep(RETRY_MS)
         else if (next === "alone") yield* Effect.sleep(SLOW_RETRY_MS)
         else if (next === "heartbeat" && !this.#mustRejoin) {
-          const fraction = (yield* CurrentPace).isIdle ? IDLE_HEARTBEAT_FRACTION : HEARTBEAT_FRACTION
-          yield* Effect.timeoutOption(this.#rejoinRequested.next, this.#sessionMs * fraction)
+          const intervalMs = this.#chooseHeartbeatIntervalMs((yield* CurrentPace).isIdle)
+          yield* Effect.timeoutOption(this.#rejoinRequested.next, intervalMs)
         }
         if (this.#mustResign) yield* this.#leaveGroup
         const isJoined: boolean = next === "heartbeat" && !this.#mustRejoin

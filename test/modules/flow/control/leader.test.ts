@@ -8,6 +8,7 @@ import { joinGroup } from "../../../../src/kafka/wire/messages/joinGroup.ts"
 import { heartbeat } from "../../../../src/kafka/wire/messages/heartbeat.ts"
 import { leaveGroup } from "../../../../src/kafka/wire/messages/leaveGroup.ts"
 import { syncGroup } from "../../../../src/kafka/wire/messages/syncGroup.ts"
+import { CurrentPace, Pace } from "../../../../src/util/pace.ts"
 
 const quiet = () => undefined
 
@@ -178,6 +179,25 @@ describe("the leader of a flow's control tasks", () => {
         assert.strictEqual(yield* member.whileLeading(Effect.succeed("ran")), "ran")
       }))
   )
+
+  it.effect("keeps leading an idle flow over a link with a round trip of 1.5 s", () =>
+    Effect.scoped(Effect.gen(function*() {
+      const cluster = yield* (yield* makeEmbedded({})).cluster("a")
+      const pace = new Pace()
+      pace.setIdle(true)
+      const lines: Array<string> = []
+      const member = yield* makeLeadership({
+        cluster: {
+          ...cluster,
+          request: (...given) => Effect.delay(cluster.request(...given), given[1].key === heartbeat.key ? 1_500 : 0)
+        },
+        flow: "f",
+        log: (_, line) => void lines.push(line)
+      }).pipe(Effect.provideService(CurrentPace, pace))
+      yield* passUntil(member.leads, 20_000)
+      for (let n = 0; n < 300; n++) yield* TestClock.adjust(100)
+      assert.deepStrictEqual(lines, ["this process runs the control tasks"])
+    })))
 
   it("uses a reserved group id", () => {
     assert.strictEqual(leaderGroupId("east->west"), "__onceover_control_east->west")
