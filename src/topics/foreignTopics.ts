@@ -1,5 +1,6 @@
 /** Describes the target topics that a flow does not own (flow/state/ownership.ts). No remedy deletes one that has more than copies. Pure. */
 import { offsetModeOf } from "../config/offsetMode.ts"
+import { isFailoverDisabled } from "../config/purpose.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
 import { makeAdminCommand, makeGroupCommand, toClusterAddress } from "../flow/findings/adminCommand.ts"
 import { makeCommand } from "../flow/findings/commandText.ts"
@@ -35,6 +36,7 @@ const describeUse = (flow: ResolvedFlow, same: SameUse): string => {
   const targets = `${listTopics(same.map((one) => one.target))} on "${target}"`
   const pairs = listTopics(same.map((one) => `${one.topic.source} into ${one.target}`))
   const duplicated = `and group ${groupId} has no offsets for that, so the records would be duplicated`
+  const ifFailover = (text: string): string => isFailoverDisabled(flow) ? "" : text
   switch (use) {
     case "copies":
       if (hasMovedKeys === true) {
@@ -48,10 +50,14 @@ const describeUse = (flow: ResolvedFlow, same: SameUse): string => {
       return `"${source}" holds records that came from "${target}" and lack the header ${PROVENANCE_HEADER}, so this flow would copy them back (${pairs}) and duplicate them. The source and the target may be swapped`
     case "promoted":
       return by === undefined
-        ? `other producers have written records to ${targets}. The flow has run before, but its control topic is new, so it does not know whether the topic was promoted`
+        ? `other producers have written records to ${targets}. The flow has run before, but its control topic is new${
+          ifFailover(", so it does not know whether the topic was promoted")
+        }`
         : `flow ${by} has promoted ${targets}, so applications use it there`
     case "forgotten":
-      return `a mirror has copied ${pairs} before, but this flow's control topic does not say so, because it was deleted, or the flow or the target topic is new. Applications may have moved to "${target}" since`
+      return `a mirror has copied ${pairs} before, but this flow's control topic does not say so, because it was deleted, or the flow or the target topic is new${
+        ifFailover(`. Applications may have moved to "${target}" since`)
+      }`
     case "group":
       return `group ${by} has members that read ${targets}`
     case "shared":
@@ -106,6 +112,7 @@ const adviseOnUse = (config: ResolvedConfig, flow: ResolvedFlow, same: SameUse):
   }
   const consent = describeConsent(flow, same.map(({ ownership }) => ownership))
   const acceptDuplicates = { text: `Set ${consent} to accept the duplicates` }
+  const stayStopped = { text: `If applications have moved to ${target}, do not run this flow again` }
   const restore = `set name: ${by} and ${groupId === undefined ? "its former group.id" : `group.id: ${groupId}`}`
   switch (use) {
     case "copies":
@@ -114,9 +121,7 @@ const adviseOnUse = (config: ResolvedConfig, flow: ResolvedFlow, same: SameUse):
         return [...adviseNewCopy(config, flow, same), accept]
       }
       return by === undefined
-        ? [{ text: `If applications have moved to ${target}, do not run this flow again` }, {
-          text: EARLIER_MIRROR
-        }, acceptDuplicates]
+        ? [...isFailoverDisabled(flow) ? [] : [stayStopped], { text: EARLIER_MIRROR }, acceptDuplicates]
         : [
           { text: `To continue where that flow stopped, ${restore}` },
           { text: "To run both flows, give each topic to only one of them" },
