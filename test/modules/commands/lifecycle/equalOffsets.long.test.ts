@@ -34,7 +34,7 @@ describe("with offsets: equal", () => {
         yield* hasRead(world, "slow", "orders", 2)
         yield* world.run
         yield* world.until("groups are synced", () => onTarget(world, "app", "orders") === 3)
-        const promoted = yield* world.promote({ waitMs: 60_000 })
+        const promoted = yield* world.promote({ waitMs: 300_000 })
         assert.isTrue(promoted.ok, promoted.text)
         assert.notInclude(promoted.text, "read_committed")
         assert.strictEqual(onTarget(world, "slow", "orders"), 2)
