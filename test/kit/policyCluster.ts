@@ -1,5 +1,6 @@
 /** Real brokers with plug-ins that imitate hosted services. */
 import { execFile } from "node:child_process"
+import { writeFile } from "node:fs/promises"
 import { join } from "node:path"
 import { promisify } from "node:util"
 import { jdkCommand } from "./broker.ts"
@@ -16,10 +17,13 @@ export const compilePlugin = async (name: string): Promise<string> => {
 }
 
 /** The options for a broker of the pinned version whose clock is behind. */
-export const slowClock = async (behindMs: number) => ({
-  classPath: [await compilePlugin("SlowClock")],
-  jvm: [`-Dclock.behind.ms=${behindMs}`]
-})
+export const slowClock = async (behindMs: number) => {
+  const classes = await compilePlugin("SlowClock")
+  const [manifest, agent] = [`${classes}.mf`, `${classes}.jar`]
+  await writeFile(manifest, "Premain-Class: SlowClock\n")
+  await promisify(execFile)(jdkCommand("jar"), ["cfm", agent, manifest, "-C", classes, "."])
+  return { jvm: [`-javaagent:${agent}=${behindMs}`] }
+}
 
 /** A broker with tiered storage in `folder`, whose remote reads take `delayMs`. */
 export const startTieredCluster = async (folder: string, delayMs: number): Promise<KafkaCluster> =>
