@@ -109,15 +109,11 @@ export const classifyProduceError = (code: number): ProduceAction => {
 export const underlyingCode = (code: number, detail: string | null): number =>
   code === NOT_ENOUGH_REPLICAS && detail?.includes("CONCURRENT_TRANSACTIONS") === true ? CONCURRENT_TRANSACTIONS : code
 
-/**
- * How many CONCURRENT_TRANSACTIONS responses precede a stall report: about five seconds with the default backoff. On busy
- * brokers, the previous transaction's markers can take seconds.
- */
-const MARKER_WAIT_ATTEMPTS = 54
+/** On busy brokers, the previous transaction's markers can take seconds. */
+const MARKER_WAIT_MS = 5_000
 
-/** The number of consecutive failures that are tolerated before a partition is reported as stalled. */
-export const failuresBeforeStall = (code: number | null): number =>
-  code === CONCURRENT_TRANSACTIONS ? MARKER_WAIT_ATTEMPTS : 1
+/** For how long a partition may keep failing with this error before it is reported as stalled. */
+export const quietMsBeforeStall = (code: number | null): number => code === CONCURRENT_TRANSACTIONS ? MARKER_WAIT_MS : 0
 
 /** True if the response proves that the batch was not appended and that the partition is unavailable to all producers. */
 export const isPartitionUnavailable = (code: number, action: ProduceAction): boolean =>

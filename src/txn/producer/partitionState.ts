@@ -18,6 +18,8 @@ export class Partition {
   readonly sequences: PartitionSequences<PendingBatch>
   /** Consecutive failures. */
   attempts = 0
+  /** The monotonic time of the first of them. */
+  failingSinceMs = 0
   /** Nothing is sent before this time, in milliseconds. It is monotonic, so a wall clock change cannot stall the partition. */
   notBefore = 0
   lastReason = "no response yet"
@@ -36,7 +38,7 @@ export class Partition {
    * milliseconds and is capped at retry.backoff.ms.
    */
   pause(now: number, settings: ProducerSettings, jitter: number, isBrief = false): void {
-    this.attempts++
+    if (this.attempts++ === 0) this.failingSinceMs = now
     const [baseMs, maxMs] = isBrief
       ? [BRIEF_BACKOFF_MS, settings.retryBackoffMs]
       : [settings.retryBackoffMs, settings.retryBackoffMaxMs]

@@ -23,9 +23,9 @@ import { type ClientIdentity, describeDenial } from "../../kafka/wire/denied.ts"
 import { type ProtocolError } from "../../kafka/wire/protocol/bytes.ts"
 import { type Partition, type Partitions } from "./partitionState.ts"
 import {
-  failuresBeforeStall,
   classifyProduceError,
   isPartitionUnavailable,
+  quietMsBeforeStall,
   underlyingCode,
   type ProduceAction
 } from "./errorActions.ts"
@@ -239,7 +239,7 @@ export class ProduceState {
     p.pause(now, this.#context.settings, this.jitter, code === CONCURRENT_TRANSACTIONS)
     p.unavailableSince = isUnavailable ? p.unavailableSince ?? now : null
     p.lastReason = reason
-    if (p.attempts > failuresBeforeStall(code)) this.#context.onStall(p, reason, now)
+    if (p.attempts > 1 && now - p.failingSinceMs >= quietMsBeforeStall(code)) this.#context.onStall(p, reason, now)
   }
 
   /** Handles a failed Metadata request. An authorization error fails the batches; any other error is retried. */

@@ -129,6 +129,21 @@ describe("a producer", () => {
       assert.include(stalls[0]?.reason, "CONCURRENT_TRANSACTIONS")
     }))
 
+  it.effect("reports a long wait for markers after a few attempts if the link is slow", () =>
+    Effect.gen(function*() {
+      const stalls: Array<Stall> = []
+      const { target, producer } = yield* setUp({ onStall: (stall) => stalls.push(stall) })
+      target.driver.engine.faults.setAlways(() => ({ kind: "delay", requestMs: 1_000, responseMs: 1_000 }))
+      target.codes.push(51, 51)
+      yield* finished(producer.produce([batch("orders", 0, "a")]))
+      target.codes.push(51, 51)
+      yield* finished(producer.produce([batch("orders", 0, "b")]))
+      assert.isEmpty(stalls)
+      target.codes.push(51, 51, 51, 51, 51)
+      yield* finished(producer.produce([batch("orders", 0, "c")]))
+      assert.include(stalls[0]?.reason, "CONCURRENT_TRANSACTIONS")
+    }))
+
   it.effect("skips a leaderless partition after some seconds so that the others continue, and writes to it again later", () =>
     Effect.gen(function*() {
       const { target, producer } = yield* setUp({ settings: { partitionWaitMs: 5_000 } })
