@@ -1,6 +1,8 @@
 import { assert, describe } from "@effect/vitest"
-import { Effect } from "effect"
+import { Effect, Logger, Queue } from "effect"
 import { setPaused } from "../../../src/commands/operate/pause.ts"
+import type { ResolvedConfig } from "../../../src/config/types.ts"
+import { startService } from "../../../src/service/service.ts"
 import type { Passing } from "../../kit/embedded/faults.ts"
 import { itVirtual } from "../../kit/virtualTime.ts"
 import { type FlowWorld, makeFlowWorld } from "./flowWorld.ts"
@@ -59,6 +61,37 @@ describe.each(["share", "consumer"])("an idle flow in %s mode", (mode) => {
       yield* world.until("a warning", () => world.lines.some((line) => /^Warn .*does not respond/.test(line)))
       world.append("sales", 1, "b")
       world.east.faults(() => null)
+      yield* world.until("the copy", () => world.values("east.sales").length >= 2)
+      assert.deepStrictEqual(world.values("east.sales"), ["a", "b"])
+    }))
+
+  itVirtual("reports a source gap, and mirrors the records after it", () =>
+    Effect.gen(function*() {
+      const world = yield* startIdle({ ...flow, "on.source.gap": "continue" })
+      // This ends the open long poll, which would otherwise fetch the next records before they are deleted.
+      world.append("sales", 1, "e")
+      world.append("sales", 0, "b", "c")
+      world.east.deleteRecords("sales", 0, 3)
+      world.append("sales", 0, "d")
+      yield* world.until("the gap", () => world.lines.some((line) => /sales-0: .*offsets 1 to 2/.test(line)))
+      yield* world.until("the copy", () => world.values("east.sales").length >= 3)
+      assert.deepStrictEqual(world.values("east.sales"), ["a", "d", "e"])
+    }))
+
+  itVirtual("is restarted by a reload, and copies no record twice", () =>
+    Effect.gen(function*() {
+      const world = yield* makeFlowWorld({ ...COLLECTING, ...flow, topics: ["sales"] }, { http: { listen: false } })
+      for (const topic of ["sales", "returns"]) {
+        world.east.createTopic(topic)
+        world.append(topic, 0, "a")
+      }
+      const configs = yield* Queue.unbounded<ResolvedConfig>()
+      const options = { untilCaughtUp: false, nextConfig: Queue.take(configs) }
+      yield* Effect.provide(startService(yield* world.config({}), options), Logger.layer([]))
+      yield* Effect.sleep(SETTLE)
+      yield* Queue.offer(configs, yield* world.config({ topics: ["sales", "returns"] }))
+      yield* world.until("the new topic's copy", () => world.values("east.returns").length === 1)
+      world.append("sales", 0, "b")
       yield* world.until("the copy", () => world.values("east.sales").length >= 2)
       assert.deepStrictEqual(world.values("east.sales"), ["a", "b"])
     }))
