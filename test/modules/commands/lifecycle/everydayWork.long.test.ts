@@ -111,7 +111,7 @@ describe.each([["before", []], ["after", ROUND_TRIP]])(
       yield* world.run("promote --to west")
     })
 
-    test("of a group that was reset", function*() {
+    test("but a group that was reset raises none", function*() {
       const world = yield* prepare()
       const awaitVerdict = yield* watchVerdict(world)
       yield* awaitVerdict(true)
@@ -122,10 +122,8 @@ describe.each([["before", []], ["after", ROUND_TRIP]])(
         metadata: ""
       }])
       yield* Effect.sleep("45 seconds")
-      const status = yield* awaitVerdict(false)
-      assert.deepStrictEqual(status.summary.causes.map(({ headline }) => headline), [`group app is ahead on "west"`])
-      yield* world.follow({ remedies: [findIntendedStep(status, "group-not-ready")] })
-      assert.isEmpty(listOpen(yield* awaitVerdict(true)))
+      const status = yield* awaitVerdict(true)
+      assert.deepStrictEqual([listOpen(status), status.summary.causes], [[], []])
       assert.strictEqual(world.west.unread("app", "logs"), "abc")
     })
   }

@@ -90,13 +90,16 @@ describe("reverse", () => {
         assert.deepStrictEqual(refused.flows[0]!.stranded, [{ topic: "orders", partition: 0, offset: 3, records: 2 }])
         assert.include(refused.text, "2 stranded records")
         assert.include((yield* world.reverse({ topics: ["orders"] })).text, "--topic orders --stranded leave")
-        assertOk(yield* world.reverse({ stranded, dryRun: true }))
+        // The stopped group will read x and y again.
+        const accept = (code: string) => stranded === "mirror" ? [code] : []
+        const allow = accept("stranded-reread")
+        assertOk(yield* world.reverse({ stranded, allow, dryRun: true }))
         assert.isEmpty([...world.east.state.topics.keys()].filter((name) => name.includes("onceover")))
-        assertOk(yield* world.reverse({ stranded }))
+        assertOk(yield* world.reverse({ stranded, allow }))
         yield* world.catchUp
         const options = { flow: null, topics: null, from: null, to: null, sample: null }
         assert.isTrue((yield* verifyService(world.loaded, options, () => {})).equal)
-        assertOk(yield* world.promote({ to: "east" }))
+        assertOk(yield* world.promote({ to: "east", allow: accept("group-rereads") }))
         assert.deepStrictEqual(
           [valuesFrom(world.east), valuesFrom(world.west), unread(world.east, "app")],
           stranded === "mirror" ? ["abcstxy", "abcxyst", "stxy"] : ["abcstxy", "abcxy", ""]
