@@ -75,7 +75,13 @@ describe("a topic that has copies and no stored offset", () => {
         world.write("east", "trips", ["abc"])
         world.write("west", "trips", [letters], delayMs)
         const { message } = yield* Effect.flip(world.takeOver())
-        assert.match(message, /found no copy .* topics\.exclude.* duplicates .* on\.already\.mirrored: continue$/)
+        assert.match(
+          message,
+          /found no copy .* topics\.exclude.* duplicates .* on\.already\.mirrored: continue and on\.target\.in\.use: continue$/
+        )
+        yield* world.run({ "on.already.mirrored": "continue", ...APPEND })
+        assert.sameMembers([...world.letters("trips")], [...letters, ..."abc"])
+        assert.lengthOf(world.letters("trips"), 5)
       })
   )
 })
