@@ -21,6 +21,8 @@ const READING_APIS = new Set([
 ])
 const HEARTBEAT_APIS = new Set(["ConsumerGroupHeartbeat", "ShareGroupHeartbeat"])
 const TOPIC_FIELDS = ["name", "resourceName", "topic", "topicId", "topicName"]
+/** The resource type in DescribeConfigs. A topic's ACLs do not cover a group or a broker of the same name. */
+const TOPIC_CONFIGS = 2
 
 /** A set of names, or a rule that also covers names that do not exist. */
 export type DeniedNames = Pick<ReadonlySet<string>, "has" | "size">
@@ -46,7 +48,8 @@ const isListing = (request: unknown): boolean => {
 /** Drops the entries of the denied topics from a listing, and gives them the error code in any other response. */
 const editEntries = (response: object, isDeniedKey: (nameOrId: string) => boolean, drops: boolean): object => {
   const isDenied = (entry: unknown) =>
-    isStruct(entry) && TOPIC_FIELDS.some((field) => typeof entry[field] === "string" && isDeniedKey(entry[field]))
+    isStruct(entry) && (entry.resourceType ?? TOPIC_CONFIGS) === TOPIC_CONFIGS &&
+    TOPIC_FIELDS.some((field) => typeof entry[field] === "string" && isDeniedKey(entry[field]))
   const edit = (value: unknown, isInEntry: boolean): unknown => {
     if (Array.isArray(value)) {
       return value.filter((one) => !drops || !isDenied(one)).map((one) => edit(one, isInEntry || isDenied(one)))
