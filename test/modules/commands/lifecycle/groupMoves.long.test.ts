@@ -78,7 +78,8 @@ describe("promote --group", () => {
       yield* world.catchUp
       yield* runLine(world, "promote --group app")
       world.west.state.groups.delete("app")
-      const back = yield* runLine(world, "promote --group app --to east")
+      assertStoppedBy(yield* runLine(world, "promote --group app --to east"), "not-checked app")
+      const back = yield* runLine(world, "promote --group app --to east --allow not-checked")
       assertNotStopped(back)
       assert.include(back.text, "no longer lists it")
       yield* world.catchUp
@@ -89,7 +90,7 @@ describe("promote --group", () => {
     "sends no group back that has moved with a promoted topic, until that is reversed",
     () =>
       Effect.gen(function*() {
-        const world = yield* makeLifecycleWorld()
+        const world = yield* makeLifecycleWorld({ "failover.strict": false })
         world.east.createTopic("clicks")
         yield* hasRead(world, "app", "clicks", 0)
         yield* world.catchUp
