@@ -9,6 +9,7 @@
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
 import { SET_CLUSTER_ID } from "../kafka/admin/clusterIdentity.ts"
 import type { ConnectedFlow } from "./connectedFlow.ts"
+import { findReplay } from "../flow/state/replays.ts"
 import { findLostCopies, findTargetId } from "../flow/state/routes.ts"
 import type { MirroredTopic } from "./selectTopics.ts"
 import { loopsBack } from "./topology.ts"
@@ -104,6 +105,8 @@ export const mayBeRecreated = (
 ): boolean =>
   loopsBack(config, flow, source) ||
   findLostCopies(controlLog.cached(), { target, sourceId }) !== undefined ||
+  // A refill replays every partition, and its request is then the only trace of the deleted topic.
+  findReplay(controlLog.cached(), { topic: source, topicId: sourceId, partition: 0 })?.earlierTargetId === null ||
   (findTargetId(controlLog.cached(), target, sourceId) ?? targetId) !== targetId
 
 /**

@@ -80,11 +80,11 @@ itVirtual.each([
     })
 )
 
-itVirtual(
-  "the former records of a recreated target topic are left out only if the file accepts that",
-  () =>
+itVirtual.each([["refill", ["first"]], ["fail", []]] as const)(
+  "the former records of a recreated target topic are left out only if the file accepts that, and not under %s",
+  ([policy, refilled]) =>
     Effect.gen(function*() {
-      const world = yield* makeFlowWorld({ ...IDENTITY, "group.protocol": "share" })
+      const world = yield* makeFlowWorld({ ...IDENTITY, "group.protocol": "share", "on.target.recreated": policy })
       world.east.createTopic("orders")
       world.append("orders", 0, "first")
       yield* world.runAs({}, ONCE)
@@ -96,12 +96,12 @@ itVirtual(
         yield* world.run
         yield* world.until("the block", () => world.lines.some((line) => line.includes("offset 1 cannot be mirrored")))
       }))
-      assert.deepStrictEqual(world.values("orders"), [])
+      assert.deepStrictEqual(world.values("orders"), refilled)
       assert.match(world.lines.join("\n"), /offset 1 cannot be mirrored.*on\.target\.recreated: continue/)
       assert.notMatch(world.lines.join("\n"), /kafka-storage|provenance\.header\.enabled/)
 
       yield* world.runAs({ "on.target.recreated": "continue" }, ONCE)
-      assert.deepStrictEqual(world.values("orders"), ["later"])
+      assert.deepStrictEqual(world.values("orders"), [...refilled, "later"])
       assert.lengthOf(world.lines.filter((line) => LEFT_OUT.test(line)), 1)
     })
 )
