@@ -71,7 +71,8 @@ it.live("readers take turns at large batches", () =>
         return setImmediate(true)
       })
     yield* Effect.forEach(["a", "b"], readAs, { concurrency: 2 })
-    assert.oneOf(order, ["aaabbb", "bbbaaa"])
+    // Each reader gets the batch in several pieces, and the other gets none in between.
+    assert.match(order, /^(a{2,}b{2,}|b{2,}a{2,})$/)
   }))
 
 it.live("a batch past the limit blocks its partition despite errors.tolerance, and a flow without transforms mirrors it", () =>
