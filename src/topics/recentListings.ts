@@ -2,7 +2,7 @@
  * Lets the idle flows of a process list a cluster's topics once for all of them. A centre has topics for each of its sites, so a
  * listing for each flow would cost the square of their number. A digest only tells that something has changed: no decision rests on it.
  */
-import { Context, Effect } from "effect"
+import { Context, Deferred, Effect, Option } from "effect"
 import { hash } from "node:crypto"
 import type { Cluster } from "../kafka/wire/cluster.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
@@ -12,7 +12,8 @@ const MAX_AGE_MS = 5_000
 
 interface Listing {
   readonly atMs: number
-  readonly digest: string
+  /** Pending while the request is in flight, and forever if it fails. */
+  readonly digest: Deferred.Deferred<string>
 }
 
 /** By `identifyClient`. */
@@ -36,8 +37,12 @@ export const digestRecentTopics = Effect.fnUntraced(function*(cluster: Cluster, 
   const listings = yield* RecentListings
   const atMs = yield* nowMs
   const recent = listings?.get(identity)
-  if (recent !== undefined && atMs - recent.atMs < MAX_AGE_MS) return recent.digest
-  const digest = yield* digestTopics(cluster)
+  if (recent !== undefined && atMs - recent.atMs < MAX_AGE_MS) {
+    // Flows that started together ask together. The wait is bounded, because only the other flow's connection may be broken.
+    const shared = yield* Effect.timeoutOption(Deferred.await(recent.digest), MAX_AGE_MS)
+    return Option.isSome(shared) ? shared.value : yield* digestTopics(cluster)
+  }
+  const digest = Deferred.makeUnsafe<string>()
   listings?.set(identity, { atMs, digest })
-  return digest
+  return yield* Effect.tap(digestTopics(cluster), (found) => Deferred.succeed(digest, found))
 })
