@@ -5,7 +5,7 @@
  *   A share is a limit and not a lock, so a blocked lane never makes another wait, and one batch is always admitted.
  * - Batches that are being re-encoded take turns. That work never waits for a cluster or for a user's service.
  */
-import { Effect, type Scope } from "effect"
+import { Context, Effect, type Scope } from "effect"
 
 /** What the shares add up to. The chart's limit is 1 GiB, and garbage and the flows' other state need room too. */
 export const BUDGET_BYTES = 256 * 1024 * 1024
@@ -56,11 +56,14 @@ export class MemoryBudget {
   }
 }
 
-const processBudget = new MemoryBudget()
+/** The default is the same budget for the whole process. */
+export const ProcessBudget = Context.Reference<MemoryBudget>("onceover/ProcessBudget", {
+  defaultValue: () => new MemoryBudget()
+})
 
 /** A share of the process's budget, until the scope closes. */
 export const openMemoryShare = (neededBytes?: number): Effect.Effect<MemoryShare, never, Scope.Scope> =>
-  Effect.acquireRelease(Effect.sync(() => processBudget.open(neededBytes)), ({ close }) => Effect.sync(close))
+  Effect.acquireRelease(ProcessBudget.useSync((budget) => budget.open(neededBytes)), ({ close }) => Effect.sync(close))
 
 /** The parts of a share: what is fetched ahead, one fetch, one transaction, and the decompressed records of transform calls. */
 export const bufferBytesOf = (share: MemoryShare): number => Math.ceil(share.bytes() / 4)

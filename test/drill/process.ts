@@ -3,6 +3,7 @@
  * so it can be frozen or killed between any two requests. A killed process runs no finalizer.
  */
 import { Cause, Clock, Deferred, Effect, Exit, type Fiber, Latch, Metric, Random } from "effect"
+import { MemoryBudget, ProcessBudget } from "../../src/util/memoryBudget.ts"
 import { parseCommandLine } from "../../src/cli/commandLine.ts"
 import { loadPipeline } from "../../src/cli/commands.ts"
 import { program } from "../../src/cli/program.ts"
@@ -108,6 +109,7 @@ export class Process {
       Effect.provideService(Clock.Clock, Object.assign(Object.create(clock) as Clock.Clock, { sleep })),
       Effect.provideService(Random.Random, new Dice(seed, this.name).service),
       Effect.provideService(Metric.MetricRegistry, this.#registry),
+      Effect.provideService(ProcessBudget, new MemoryBudget()),
       Effect.forkDetach
     )
     this.#fiber.addObserver((exit) => {

@@ -6,6 +6,7 @@
  */
 import { Clock, Effect, Metric, Random, Scheduler, type Scope } from "effect"
 import { it, vi } from "vitest"
+import { MemoryBudget, ProcessBudget } from "../../src/util/memoryBudget.ts"
 import { Dice } from "../simulation/dice.ts"
 import { Gate, Loop } from "../simulation/loop.ts"
 import { virtualNetwork } from "./embedded/virtualNetwork.ts"
@@ -28,6 +29,7 @@ export const inVirtualTime = async (test: Test): Promise<void> => {
     Effect.provideService(Random.Random, new Dice(1, "test").service),
     Effect.provideService(Scheduler.Scheduler, loop.scheduler),
     Effect.provideService(Metric.MetricRegistry, new Map()),
+    Effect.provideService(ProcessBudget, new MemoryBudget()),
     Effect.runFork
   )
   try {

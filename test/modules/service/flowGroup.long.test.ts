@@ -1,6 +1,7 @@
 /** The settings that a flow sends to its source group, and the error if the group cannot be used. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
+import { MemoryBudget, ProcessBudget } from "../../../src/util/memoryBudget.ts"
 import { makeFlowWorld } from "./flowWorld.ts"
 
 describe("a flow's group", () => {
@@ -67,7 +68,8 @@ describe("a consumer group's Fetch responses", () => {
         world.east.createTopic("orders", { partitions: 4 })
         for (const n of [0, 1, 2, 3]) world.append("orders", n, `${n}`)
         const asked: Array<number> = []
-        yield* world.run
+        // Earlier files in this process may have left shares of its budget open.
+        yield* Effect.provideService(world.run, ProcessBudget, new MemoryBudget())
         yield* world.until("all records", () => world.values("east.orders").length === 4)
         world.east.faults(({ apiName, request }) => {
           if (apiName === "Fetch") asked.push((request as { maxBytes: number }).maxBytes)
