@@ -63,7 +63,7 @@ const readStopExample = (): string => {
   const [, example] = /^## When a flow stops$.*?^```ts$(.*?)^```$/ms.exec(page) ?? []
   assert.isDefined(example)
   return `import { Data, Effect } from "effect"
-import { type FlowFailure, type ResolvedConfig, runService } from "onceover"
+import { executeCommand, type FlowFailure, type ResolvedConfig, runService } from "onceover"
 class UnknownCustomer extends Data.TaggedError("UnknownCustomer") {}
 declare const config: ResolvedConfig
 ${example}`
