@@ -97,7 +97,7 @@ const SHARE_GROUP_APIS = [
 const CLASSIC_GROUP_APIS = [joinGroup, syncGroup, heartbeat]
 
 /** Why the cluster does not offer the API, or null if it does. */
-const whyUnsupported = (cluster: Cluster, api: ApiHead): Effect.Effect<string | null, WireError> =>
+export const whyUnsupported = (cluster: Cluster, api: ApiHead): Effect.Effect<string | null, WireError> =>
   cluster.retrying(cluster.negotiate({ kind: "any" }, api)).pipe(
     Effect.as(null),
     Effect.catchTag("UnsupportedError", ({ message }) => Effect.succeed(message))

@@ -31,7 +31,7 @@ import {
   NEXT_STEP,
   type Remedy
 } from "../flow/findings/finding.ts"
-import { CONSUMER_MODE_SETTINGS, USE_CONSUMER_MODE } from "../flow/requirements.ts"
+import { CONSUMER_MODE_SETTINGS, USE_CONSUMER_MODE, whyUnsupported } from "../flow/requirements.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { UNNAMED_PRINCIPAL } from "../kafka/wire/security/principal.ts"
@@ -42,6 +42,8 @@ import { shareGroupConfigs } from "../progress/start/group/prepareShareGroup.ts"
 import type { BindingChoice, BindingName } from "../txn/binding.ts"
 import { ledgerTopicName } from "../txn/ledger/ledgerTopic.ts"
 import { reasonsOf } from "./bindings.ts"
+import { findTopics } from "../kafka/admin/findTopics.ts"
+import { createTopics } from "../kafka/wire/messages/createTopics.ts"
 
 const allow = (
   { principal }: Cluster,
@@ -135,6 +137,10 @@ const checkRepairState = Effect.fnUntraced(function*(flow: ResolvedFlow, cluster
   }
   if (!flow.offsets.map) return refuse("it has no offset map", [{ text: "Set offset.map.enabled: true" }])
   const topics = [offsetsTopicName(flow.name), controlTopicName(flow.name)]
+  const whyNotCreated = yield* whyUnsupported(clusters.targetAdmin, createTopics)
+  if (whyNotCreated !== null && (yield* findTopics(clusters.target, topics)).size < topics.length) {
+    return refuse(`it cannot create ${topics.join(" and ")}: ${whyNotCreated}`, [])
+  }
   const toSubject = (cluster: Cluster) => ({ cluster, principal: cluster.principal })
   const needs = ["READ", "WRITE"].map((operation) => ({ operation, feature: "repair" }))
   const [missing] = [

@@ -11,7 +11,7 @@ import type { Embedded } from "../../kit/embedded/embedded.ts"
 import { makeHandlers } from "../../kit/embedded/handlers/all.ts"
 import { makeFlowWorld } from "./flowWorld.ts"
 
-const withRecords = Effect.tap(makeFlowWorld(), (world) =>
+const withRecords = Effect.tap(makeFlowWorld({}, {}, { kip848: true }), (world) =>
   Effect.sync(() => {
     world.east.createTopic("orders", { partitions: 1, settings: { "retention.ms": "86400000" } })
     world.append("orders", 0, "a", "b")
@@ -38,13 +38,13 @@ const hideApis = (cluster: Embedded, names: ReadonlyArray<string>): void => {
 }
 
 describe("a target that lacks admin APIs", () => {
-  const mirror = (without: ReadonlyArray<string>) =>
+  const mirror = (without: ReadonlyArray<string>, settings = {}) =>
     Effect.gen(function*() {
       const world = yield* withRecords
       if (without.includes("CreateTopics")) world.west.createTopic("east.orders", { partitions: 1 })
       hideApis(world.west, without)
-      const { flows: [flow], ok } = yield* world.check({})
-      yield* world.runAs({}, { untilCaughtUp: true })
+      const { flows: [flow], ok } = yield* world.check(settings)
+      yield* world.runAs(settings, { untilCaughtUp: true })
       const log = world.lines.join("\n")
       assert.isTrue(ok, JSON.stringify(flow))
       assert.deepStrictEqual(world.values("east.orders"), ["a", "b"], log)
@@ -65,11 +65,22 @@ describe("a target that lacks admin APIs", () => {
   for (const api of ["CreateTopics", "DescribeConfigs", "EndTxn"]) {
     it.live(`is mirrored at least once without ${api}, which check and the log name`, () =>
       Effect.gen(function*() {
-        const { checked, log } = yield* mirror([api])
+        const { checked, log } = yield* mirror([api], api === "CreateTopics" ? { "group.protocol": "consumer" } : {})
         assert.strictEqual(checked, "at-least-once")
         assert.match(log, new RegExp(`runs at-least-once.*does not support ${api}`))
       }))
   }
+
+  it.live("is refused in share mode without CreateTopics, because repair would have no state", () =>
+    Effect.gen(function*() {
+      const world = yield* withRecords
+      world.west.createTopic("east.orders", { partitions: 1 })
+      hideApis(world.west, ["CreateTopics"])
+      assert.isFalse((yield* world.check({})).ok)
+      yield* world.runAs({}, { untilCaughtUp: true })
+      assert.match(world.lines.join("\n"), /^failed: .*does not support CreateTopics.*set group.protocol: consumer/m)
+      assert.deepStrictEqual(world.values("east.orders"), [])
+    }))
 })
 
 it.live("transactions use version 1 if the producer id is not one that Apache Kafka assigns", () =>
