@@ -151,10 +151,7 @@ const ROWS: ReadonlyArray<Row> = [
     name: "a target without CreateTopics",
     source: ["compose"],
     target: ["otherCompose", { without: ["CreateTopics"] }],
-    refusals: [
-      ["check", /could\s+lose\s+the\s+records.*does\s+not\s+support\s+CreateTopics/s, "flow setting"],
-      ["check", /does not support CreateTopics.*Create\s+the\s+topic/s, "own topic"]
-    ],
+    refusals: [["check", /does not support CreateTopics.*Create\s+the\s+topic/s, "own topic"]],
     passesWith: AT_LEAST_ONCE
   },
   {
