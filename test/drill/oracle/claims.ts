@@ -28,6 +28,13 @@ const listContents = (logs: ReadonlyArray<Log>): string =>
 const lacksRecords = ({ sources, targets }: Oracle): boolean =>
   !toValues(sources.flatMap((log) => log.slice())).isSubsetOf(toValues(targets.flatMap((log) => log.slice())))
 
+/** After a reversal, the target may have the original of a record whose copy the source has deleted. */
+const keepsDeletedRecords = (oracle: Oracle): boolean => {
+  const deleted = toValues(oracle.sources.flatMap((log) => log.entries.filter(({ offset }) => offset < log.start)))
+  const kept = oracle.toRecords(oracle.targets.flatMap((log) => log.slice()))
+  return kept.some(({ log, offset, value }) => offset < log.start || deleted.has(value))
+}
+
 /** A refused command has not moved the groups. */
 const hasMovedGroups = (command: Invocation): boolean => command.code === 0 && !command.has("--dry-run")
 
@@ -92,8 +99,7 @@ const EVIDENCE: Partial<Record<FindingCode, (oracle: Oracle, claim: Claim) => bo
   "copies-deleted": (oracle) =>
     oracle.had("target-expired") && (lacksRecords(oracle) || oracle.had("replay") || !oracle.isExactlyOnce),
   "copy-starts-later": (oracle) => lacksRecords(oracle) || oracle.had("target-expired", "target-deleted"),
-  "copy-starts-earlier": (oracle) =>
-    oracle.targets.some((target) => oracle.toRecords(target.slice()).some(({ log, offset }) => offset < log.start)),
+  "copy-starts-earlier": keepsDeletedRecords,
   "records-left-out": (oracle) => oracle.written.values().some((record) => oracle.isLeftOut(record)),
   // The flow may have created the topic again while the command ran.
   "target-topic-missing": ({ lackedTarget, targets }) => lackedTarget || targets.length === 0,
