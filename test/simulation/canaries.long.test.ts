@@ -51,7 +51,7 @@ describe("random faults expose a deliberate bug", () => {
   byChance("does not wait for earlier offsets", "W13", 1, REORDERED, "all")
   byChance("treats missing offsets as empty", "W14", 25, REORDERED, "all")
   byChance("never fetches missing offsets", "W15", 1, STUCK, "all")
-  byChance("passes compacted offsets without committing them", "W16", 392, REORDERED, "all")
+  byChance("passes compacted offsets without committing them", "W16", 2044, REORDERED, "all")
   byChance("keeps running after a replay has begun", "W17", 4, FOUND, "all", true)
   byChance("a replay keeps the done offsets", "W18", 1, LOST, "all", true)
   byChance("writes evicted offsets without their records", "W20", 1, LOST, "all")
@@ -151,7 +151,7 @@ describe("a script that the correct code survives exposes a deliberate bug", () 
   byScript("a sibling's undecided entry counts as own", "W8", "bothAtOnce", TWICE, { ...NO_WAY_OUT, workers: [3] })
   byScript("aborts and retries instead of waiting for an undecided entry", "W10", "ghosts", STUCK)
   byScript("waits for later entries too", "W11", "bothAtOnce", STUCK, NO_WAY_OUT)
-  byScript("fences at once", "W12", "thieves", STUCK)
+  byScript("fences at once", "W12", "thieves", STUCK, { seed: 5 })
   const stalled = { ordering: "all", transactionTimeoutMs: 60_000 } as const
   byScript("writes expired records after later ones", "W19", "expiredWhileStalled", REORDERED, stalled)
   for (const transactionVersion of [1, 2] as const) {

@@ -22,7 +22,7 @@ const PRODUCER = "../producer/transactionalProducer.ts"
 const RENEWAL = "../producer/renewEpoch.ts"
 
 /** No bug: lanes evict all records that wait, which they otherwise do only above many megabytes. */
-const EVICT = { file: "../../mirror/queue.ts", find: /const WAITING_BYTES = .*/, replace: "const WAITING_BYTES = 0" }
+const EVICT = { file: "../../mirror/queue.ts", find: /const WAITING_FACTOR = .*/, replace: "const WAITING_FACTOR = 0" }
 
 export const MUTATIONS: Readonly<Record<string, Mutations>> = {
   // Commits without checking for conflicts. Duplicates.
