@@ -51,6 +51,8 @@ interface Skipped {
   /** The first failed records, up to the memory limit. */
   readonly failures: Array<{ readonly offset: number; readonly parts: RecordParts }>
   /** The first transform failure that would block the flow instead of being skipped or dead-lettered. */
+  /** The records that a transform fails on now, although they may have been mirrored. */
+  uncompared: number
   fatal: { readonly problem: string; readonly note: string } | null
   /** The offset of the last record that was read, passed on or not. */
   last: number
@@ -82,7 +84,7 @@ const sumSources = Effect.fnUntraced(function*(
   const hasher = new RecordHasher(hashing)
   const deadLetters = comparison.limitsRetries === true ? yield* comparison.deadLetters : null
   for (const source of sources) {
-    const skipped: Skipped = { filtered: 0, failed: 0, failures: [], fatal: null, last: -1 }
+    const skipped: Skipped = { filtered: 0, failed: 0, failures: [], uncompared: 0, fatal: null, last: -1 }
     result.skipped.set(source.topic, skipped)
     const countSkipped = (record: Rec): void => {
       if (++skipped.failed > comparison.maxCandidates / sources.length) return
@@ -113,6 +115,7 @@ const sumSources = Effect.fnUntraced(function*(
         if (outcome.kind === "drop") skipped.filtered++
         else if (outcome.retriable || !comparison.toleratesFailures || isUnaccounted(record, outcome.error)) {
           const failed = `transform "${outcome.transform}" failed on offset ${offset} of ${source.topic}`
+          skipped.uncompared++
           skipped.fatal ??= {
             // `promote` stores the problem on the target, and the error's message may quote the record.
             problem: `${failed}, so that record cannot be compared: ${summarizeError(outcome.error)}`,
@@ -301,7 +304,10 @@ const compareSums = (comparison: Comparison, task: TargetTask, pair: RangePair, 
 
     const compacted = target.compacted || sources.some((source) => source.compacted)
     const buckets = expected.differing(actual.sums)
-    const { found, partial } = yield* findDifferences(comparison, pair, buckets, compacted)
+    const { found: unmatched, partial } = yield* findDifferences(comparison, pair, buckets, compacted)
+    // The copy of a record that cannot be compared matches nothing either.
+    const isForeignSeen = unmatched.foreign.length > sumOf(skipped.values(), ({ uncompared }) => uncompared)
+    const found = isForeignSeen ? unmatched : { ...unmatched, foreign: [] }
     const isIdentical = buckets.length === 0 && expected.hasSameOrder(actual.sums)
     const stale = compacted && !isIdentical ? yield* findStaleKeys(comparison, pair) : { count: 0, listed: [] }
     const diverted = yield* listDiverted(comparison, partition, skipped, found.deadLettered)

@@ -218,8 +218,11 @@ describe("translate-ids", () => {
     assert.include(await readLatest(east, topic), "first")
     assert.include(await runJob(), "do not use use.latest.version with that subject")
     assert.include((await decodeAll(west, await readTopics(target, [`east.${topic}`]))).join(), `{"first":7}`)
+    // The source's record has lost its schema, so nothing shows which id its copy should have.
     const verified = await runOnceover({ config, args: ["verify"] })
-    assert.strictEqual(verified.code, 0, verified.output)
+    assert.strictEqual(verified.code, 1, verified.output)
+    assert.match(verified.output, /cannot\s+be\s+compared/)
+    assert.notInclude(verified.output, "foreign")
   })
 })
 
