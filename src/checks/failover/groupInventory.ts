@@ -10,7 +10,7 @@ import { isDenied } from "../../kafka/wire/denied.ts"
 import type { DeletedTopicCopy } from "../../offsets/deletedTopics.ts"
 import type { CommitMode } from "../../sync/groups/groupCommit.ts"
 import type { AssessedOffset } from "../../sync/groups/groupPass.ts"
-import { ownGroups } from "../../sync/groups/internalGroups.ts"
+import { listGroupsReading, ownGroups } from "../../sync/groups/internalGroups.ts"
 import { runsOnTarget } from "../../sync/groups/originOffsets.ts"
 import { groupFilter, listSourceGroups } from "../../sync/groups/selectGroups.ts"
 import { type GroupDifferences, readGroupDifferences } from "./groupDifferences.ts"
@@ -82,8 +82,10 @@ export const makeExclusion = ({ groups, groupsExclude, isGroupsExcludeSet, map }
 
 /** The applications' groups on either cluster. A mirror's members put the topic id in their commit metadata. */
 export const listApplicationGroups = Effect.fnUntraced(
-  function*({ config, controlLog, flow, mirrorGroups }: FlowReader, cluster: Cluster, skipsUnreadable = false) {
-    const own = ownGroups(config, flow, controlLog.cached()).union(yield* mirrorGroups ?? Effect.succeed(NO_GROUPS))
+  function*({ config, controlLog, flow, mirrorGroups, target }: FlowReader, cluster: Cluster, skipsUnreadable = false) {
+    const own = ownGroups(config, flow, controlLog.cached())
+      .union(yield* mirrorGroups ?? Effect.succeed(NO_GROUPS))
+      .union(cluster === target ? listGroupsReading(config, flow.target) : NO_GROUPS)
     const groups = yield* listSourceGroups({ source: cluster, matches: (id) => !own.has(id) })
     const fetched = yield* fetchOffsetsOfGroups(cluster, groups, false)
     const exclusionOf = makeExclusion(flow.offsets)

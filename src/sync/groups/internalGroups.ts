@@ -23,6 +23,10 @@ import { readOtherFlows } from "../../topics/otherFlows.ts"
 import { listStoredRoutes } from "../../flow/state/routes.ts"
 import { listLedgerGroups } from "../../flow/state/starts.ts"
 
+/** The groups of the file's flows whose source is this cluster. */
+export const listGroupsReading = (config: ResolvedConfig, alias: string): ReadonlySet<string> =>
+  new Set(config.flows.filter(({ source }) => isSameCluster(config, source, alias)).map(({ groupId }) => groupId))
+
 /**
  * The ids of onceover's own groups on the flow's source, including those of other configured flows with the same
  * source. `records` is this flow's control topic.
@@ -33,7 +37,7 @@ export const ownGroups = (config: ResolvedConfig, flow: ResolvedFlow, records: C
     defaultGroupId(flow.source, flow.target),
     leaderGroupId(flow.name),
     ...listLedgerGroups(records),
-    ...config.flows.filter((other) => isSameCluster(config, other.source, flow.source)).map(({ groupId }) => groupId)
+    ...listGroupsReading(config, flow.source)
   ])
 
 /**

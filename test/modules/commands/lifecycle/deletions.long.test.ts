@@ -97,6 +97,15 @@ describe("offsets that were deleted on the primary", () => {
       east.state.groups.delete("app")
       assert.include((yield* run("promote")).find("group-only-on-target", "app").message, "logs, orders")
     })))
+
+  it("are not those of the flow's own group, which a failback finds on its target", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const { catchUp, run } = yield* makeRecoveryWorld(["logs"], { "group.id": "mirror" })
+      yield* catchUp
+      yield* run("promote")
+      yield* run("reverse")
+      assert.notInclude(listCodes(yield* run("promote --to east --dry-run")), "group-only-on-target")
+    })))
 })
 
 describe("a topic that was deleted on the old primary", () => {
