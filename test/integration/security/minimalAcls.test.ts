@@ -133,7 +133,7 @@ const withAll: Flow = (() => {
     ],
     unseen: [
       // READ: who commits an offset must be allowed to read.
-      ...on(side, "CREATE", "WRITE", "READ"),
+      ...on(side, "CREATE", "WRITE", "READ", "ALTER_CONFIGS"),
       ...on(`north.${gone}`, "CREATE", "WRITE", "READ", "ALTER", "ALTER_CONFIGS", "DELETE")
     ]
   }
