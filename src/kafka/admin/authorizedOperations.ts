@@ -61,10 +61,11 @@ export const checkGroupRead = (source: Cluster, groupId: string): Effect.Effect<
     Effect.catchTag("UnsupportedError", () => Effect.succeed(null))
   )
 
-/** The authorized operations on each topic, or null if DESCRIBE is denied. Omits topics that do not exist. */
+/** The authorized operations on each topic, or null if DESCRIBE is denied. By default, it omits topics that do not exist. */
 export const readTopicOperations = (
   cluster: Cluster,
-  names: ReadonlyArray<string>
+  names: ReadonlyArray<string>,
+  { includesMissing = false } = {}
 ): Effect.Effect<ReadonlyArray<{ readonly name: string; readonly operations: number | null }>, WireError> => {
   if (names.length === 0) return Effect.succeed([])
   const describe = cluster.request({ kind: "any" }, metadata, {
@@ -75,9 +76,9 @@ export const readTopicOperations = (
   return cluster.retrying(describe).pipe(
     Effect.map((response) =>
       response.topics.flatMap(({ errorCode, name, topicAuthorizedOperations }) =>
-        name === null || (errorCode !== NONE && errorCode !== TOPIC_AUTHORIZATION_FAILED)
+        name === null || (errorCode !== NONE && errorCode !== TOPIC_AUTHORIZATION_FAILED && !includesMissing)
           ? []
-          : [{ name, operations: errorCode === NONE ? topicAuthorizedOperations : null }]
+          : [{ name, operations: errorCode === TOPIC_AUTHORIZATION_FAILED ? null : topicAuthorizedOperations }]
       )
     ),
     Effect.catchTag("UnsupportedError", () => Effect.succeed([]))

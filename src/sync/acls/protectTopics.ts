@@ -26,7 +26,7 @@ import { AclError, awaitAcls, changeAcls, fetchAcls } from "./aclRequests.ts"
 import { missingOnCluster } from "./missingAcls.ts"
 import { makeMirrorAcls, makeOpenFilter } from "./openTarget.ts"
 import { listMirrorPrincipals } from "./principals.ts"
-import { mayBeOpenByDefault, mayDescribeAnyTopic } from "./resources.ts"
+import { mayBeOpenByDefault } from "./resources.ts"
 import type { AclRoute } from "./topicCopies.ts"
 
 type ProtectedFlow = Pick<ConnectedFlow, "clusters" | "config" | "controlLog" | "flow">
@@ -60,13 +60,11 @@ const readExposure = Effect.fnUntraced(function*(
 ): Effect.fn.Return<Exposure | null, WireError> {
   const listed = protectsTopics(flow) ? yield* listAcls(targetAdmin) : null
   if (listed === null) return null
-  const onTarget = listed === "denied" ? [] : listed
+  const onTarget = listed === "denied" ? null : listed
   if (!(yield* mayBeOpenByDefault(targetAdmin, onTarget))) return null
-  // Without the list, a grant on every group looks like an open cluster.
-  if (listed === "denied" && !(yield* mayDescribeAnyTopic(targetAdmin))) return null
   const acls = yield* listAcls(source)
   if (acls === null) return null
-  const isOpenOnTarget = makeOpenFilter({ acls: onTarget, mayBeOpen: true })
+  const isOpenOnTarget = makeOpenFilter({ acls: onTarget ?? [], mayBeOpen: true })
   const isOpenOnSource = acls === "denied"
     ? () => false
     : makeOpenFilter({ acls, mayBeOpen: yield* mayBeOpenByDefault(source, acls) })

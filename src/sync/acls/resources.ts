@@ -103,21 +103,23 @@ const ALLOW_EVERYONE = "allow.everyone.if.no.acl.found"
 const PROBE_GROUP = toLiteral(GROUP_RESOURCE, "~onceover-has-no-acl")
 const PROBE_TOPIC = toLiteral(TOPIC_RESOURCE, "-onceover-has-no-acl")
 
-/**
- * Whether the mirror may describe a topic that no ACL names. If not, no topic is open to everyone: either the cluster is closed by
- * default, or an ACL for the name * covers them all.
- */
-export const mayDescribeAnyTopic = (cluster: Cluster) =>
+/** Everyone may do anything with an open resource, whereas a mirror is hardly granted DELETE on every name. */
+const allowsDelete = (operations: unknown): boolean =>
+  typeof operations === "number" && allows(operations, toOperation("DELETE"))
+
+/** If not, no topic is open to everyone: either the cluster is closed by default, or an ACL for the name * covers them all. */
+const mayDeleteAnyTopic = (cluster: Cluster) =>
   Effect.map(
-    readTopicOperations(cluster, [PROBE_TOPIC.resourceName]),
-    (found) => found.every(({ operations }) => operations !== null)
+    readTopicOperations(cluster, [PROBE_TOPIC.resourceName], { includesMissing: true }),
+    (found) => found.every(({ operations }) => allowsDelete(operations))
   )
 
 /**
  * Whether resources without ACLs may be open to everyone. Brokers hide the setting's value, so this asks what the mirror
  * may do with a group or topic that has no ACL. For a super user, only the setting's absence proves anything.
+ * Without the list of `acls`, the answer holds only for topics.
  */
-export const mayBeOpenByDefault = Effect.fnUntraced(function*(cluster: Cluster, acls: ReadonlyArray<Acl>) {
+export const mayBeOpenByDefault = Effect.fnUntraced(function*(cluster: Cluster, acls: ReadonlyArray<Acl> | null) {
   const configs = yield* cluster.retrying(Effect.gen(function*() {
     const id = (yield* cluster.brokers)[0]?.id ?? 0
     return yield* requestConfigs(cluster, { kind: "broker", id }, {
@@ -129,11 +131,11 @@ export const mayBeOpenByDefault = Effect.fnUntraced(function*(cluster: Cluster, 
   const isSet = Result.isSuccess(configs) &&
     configs.success.some(({ name, value }) => name === ALLOW_EVERYONE && value !== "false")
   if (Result.isSuccess(configs) && !isSet) return false
+  if (acls === null) return yield* mayDeleteAnyTopic(cluster)
   const hasAcl = (probe: ResourcePattern): boolean => acls.some((acl) => coversPattern(acl, probe))
-  if (hasAcl(PROBE_GROUP)) return hasAcl(PROBE_TOPIC) ? isSet : yield* mayDescribeAnyTopic(cluster)
-  // A mirror that cannot list the ACLs may have been granted READ on every group, but hardly DELETE.
+  if (hasAcl(PROBE_GROUP)) return hasAcl(PROBE_TOPIC) ? isSet : yield* mayDeleteAnyTopic(cluster)
   return yield* readGroupOperations(cluster, PROBE_GROUP.resourceName).pipe(
-    Effect.map((operations) => typeof operations === "number" && allows(operations, toOperation("DELETE"))),
+    Effect.map(allowsDelete),
     Effect.catchTag("UnsupportedError", () => Effect.succeed(isSet))
   )
 })

@@ -2,6 +2,7 @@
 import { assert, expect, it, onTestFinished } from "vitest"
 import type { PromoteReport } from "../../../src/commands/promote/report.ts"
 import { createTopics } from "../../kit/admin.ts"
+import { runCli } from "../../kit/cli.ts"
 import { parseAcl } from "../../kit/embedded/acls.ts"
 import { configureUser } from "../../kit/scram.ts"
 import { asSuperUser, consume, onceover, produce, setAcls, startSecuredPair, writeFirstFile } from "./securedPair.ts"
@@ -53,3 +54,26 @@ it(
     }
   }
 )
+
+it("a mirror that may not list the ACLs sees that topics are open although groups are not", async () => {
+  const pair = await startSecuredPair({ isOpenByDefault: true })
+  onTestFinished(pair.stop)
+  const { east, runTools, west } = pair
+  await runTools([east, west].flatMap((cluster) => USERS.map((user) => configureUser(cluster, user))))
+  await createTopics(east, [{ topic: "salaries" }])
+  await asSuperUser(east, (admin) => setAcls(admin, "CreateAcls", ACLS))
+  const file = await writeFirstFile(pair)
+  const grant = (...acls: ReadonlyArray<string>) =>
+    asSuperUser(west, (admin) => setAcls(admin, "CreateAcls", acls.map((acl) => parseAcl(`ALLOW ${acl}`))))
+  const isRefused = async () => {
+    const { out } = await runCli(["check", file], { timeoutMs: 120_000 })
+    return /topic\s+salaries\s+would\s+not\s+be\s+created/.test(out)
+  }
+
+  await grant("mirror READ group *", "admin ALL cluster kafka-cluster")
+  assert.isTrue(await isRefused())
+  await grant(
+    ...["CREATE", "READ", "WRITE", "ALTER", "ALTER_CONFIGS"].map((operation) => `mirror ${operation} topic *`)
+  )
+  assert.isFalse(await isRefused())
+})
