@@ -8,6 +8,7 @@
  * Note: registerUnsafe, the registry's entries and Prometheus formatting are unstable in Effect 4. Only this file and text.ts use them.
  */
 import { Context, Metric } from "effect"
+import { findFirstIndex } from "../util/binarySearch.ts"
 
 export type Labels = Readonly<Record<string, string>>
 
@@ -95,17 +96,8 @@ class PlainGauge extends PlainSeries<Metric.GaugeState<number>> implements Gauge
   }
 }
 
-/** Returns the index of the first boundary at or above the value, or boundaries.length if there is none. */
-const bucketOf = (boundaries: ReadonlyArray<number>, value: number): number => {
-  let low = 0
-  let high = boundaries.length
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if (value <= (boundaries[middle] as number)) high = middle
-    else low = middle + 1
-  }
-  return low
-}
+const isWithin = (boundaries: ReadonlyArray<number>, bucket: number, value: number): boolean =>
+  value <= (boundaries[bucket] as number)
 
 const makeHistogram = (context: Context.Context<never>, name: string, help: string, labels: Labels): Histogram => {
   const counts = new Float64Array(SECONDS.length + 1)
@@ -127,7 +119,7 @@ const makeHistogram = (context: Context.Context<never>, name: string, help: stri
   )
   const observe = (value: number, weight = 1): void => {
     if (!(weight > 0) || !Number.isFinite(value)) return
-    const bucket = bucketOf(SECONDS, value)
+    const bucket = findFirstIndex(SECONDS, 0, SECONDS.length, value, isWithin)
     counts[bucket] = (counts[bucket] as number) + weight
     state.min = state.count === 0 ? value : Math.min(state.min, value)
     state.max = state.count === 0 ? value : Math.max(state.max, value)

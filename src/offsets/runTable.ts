@@ -6,22 +6,19 @@
 import { PlainRuns } from "./plainRuns.ts"
 import { sourceEndOf, lower, lowest, type OffsetBound, type Run } from "./run.ts"
 import { MAX_BLOCK_RUNS, encodeBlocks, type RunBlock, decodeBlock } from "./runBlock.ts"
+import { findFirstIndex } from "../util/binarySearch.ts"
 
 /** How many of the newest runs stay unencoded. The older ones are encoded into blocks once there are twice this many. */
 const NEWEST = 64
 const NONE: ReadonlyArray<RunBlock> = []
 
-/** Binary search: the first index for which `holds` is true, or `size`. `holds` must be true for all later indexes. */
-const firstWhere = (size: number, holds: (n: number) => boolean): number => {
-  let low = 0
-  let high = size
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if (holds(middle)) high = middle
-    else low = middle + 1
-  }
-  return low
+const endsAfterRun = (blocks: ReadonlyArray<RunBlock>, at: number, n: number): boolean => {
+  const { before, size } = blocks[at] as RunBlock
+  return before + size > n
 }
+const blockEndsAfter = (blocks: ReadonlyArray<RunBlock>, at: number, source: number): boolean =>
+  (blocks[at] as RunBlock).end > source
+const runEndsAfter = (runs: PlainRuns, n: number, source: number): boolean => runs.sourceEndOf(n) > source
 
 export class RunTable {
   #blocks = NONE
@@ -46,10 +43,7 @@ export class RunTable {
 
   /** The index of the block with run `n`, or the number of blocks if the run is not encoded. */
   #blockWith(n: number): number {
-    return firstWhere(this.#blocks.length, (at) => {
-      const { before, size } = this.#blocks[at] as RunBlock
-      return before + size > n
-    })
+    return findFirstIndex(this.#blocks, 0, this.#blocks.length, n, endsAfterRun)
   }
 
   at(n: number): Run | undefined {
@@ -61,10 +55,10 @@ export class RunTable {
 
   /** The index of the first run that ends after a source offset, or `size`. */
   indexAfter(source: number): number {
-    const found = firstWhere(this.#blocks.length, (at) => (this.#blocks[at] as RunBlock).end > source)
+    const found = findFirstIndex(this.#blocks, 0, this.#blocks.length, source, blockEndsAfter)
     const block = this.#blocks[found]
     if (block === undefined) {
-      return this.#inBlocks + firstWhere(this.#newest.size, (n) => this.#newest.sourceEndOf(n) > source)
+      return this.#inBlocks + findFirstIndex(this.#newest, 0, this.#newest.size, source, runEndsAfter)
     }
     return block.before + decodeBlock(block).findIndex((run) => sourceEndOf(run) > source)
   }

@@ -6,10 +6,15 @@
  * at most 512: 16 bytes per range, where an object takes 40 to 72.
  */
 import type { OffsetRange, RangeSet } from "./offsetRanges.ts"
+import { findFirstIndex } from "./binarySearch.ts"
 
 /** Ranges per chunk. An insertion shifts entries within one chunk, or in the list of chunks. */
 const MAX_RANGES = 512
 const INITIAL_CAPACITY = 4
+
+const rangeReaches = (chunk: Chunk, at: number, offset: number): boolean => chunk.last(at) >= offset
+const chunkReaches = (chunks: ReadonlyArray<Chunk>, at: number, offset: number): boolean =>
+  (chunks[at] as Chunk).end >= offset
 
 class Chunk {
   /** The first and last offset of each range, interleaved. */
@@ -36,14 +41,7 @@ class Chunk {
 
   /** The first range that ends at or after `offset`; the count when there is none. */
   find(offset: number): number {
-    let low = 0
-    let high = this.count
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if (this.last(middle) < offset) low = middle + 1
-      else high = middle
-    }
-    return low
+    return findFirstIndex(this, 0, this.count, offset, rangeReaches)
   }
 
   /** The chunk must not be full. */
@@ -92,14 +90,7 @@ export class MutableRangeSet {
 
   /** The first chunk that ends at or after `offset`; the number of chunks when there is none. */
   #chunkFrom(offset: number): number {
-    let low = 0
-    let high = this.#chunks.length
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if ((this.#chunks[middle] as Chunk).end < offset) low = middle + 1
-      else high = middle
-    }
-    return low
+    return findFirstIndex(this.#chunks, 0, this.#chunks.length, offset, chunkReaches)
   }
 
   /** A range that ends before it begins adds nothing. */

@@ -5,6 +5,8 @@
  * Operations are linear in the number of ranges (usually a handful) and lookups are logarithmic. For large sets, use
  * mutableRangeSet.ts.
  */
+import { findFirstIndex } from "./binarySearch.ts"
+
 export interface OffsetRange {
   /** Inclusive. */
   readonly first: number
@@ -45,17 +47,11 @@ const appendTo = (out: Array<OffsetRange>, range: OffsetRange): void => {
   else if (range.last > end.last) out[out.length - 1] = { first: end.first, last: range.last }
 }
 
+const reaches = (set: RangeSet, at: number, offset: number): boolean => (set[at] as OffsetRange).last >= offset
+
 /** The index of the first range, from `start` on, that ends at or after `offset`; the length when there is none. */
-const indexFrom = (set: RangeSet, offset: number, start = 0): number => {
-  let low = start
-  let high = set.length
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if ((set[middle] as OffsetRange).last < offset) low = middle + 1
-    else high = middle
-  }
-  return low
-}
+const indexFrom = (set: RangeSet, offset: number, start = 0): number =>
+  findFirstIndex(set, start, set.length, offset, reaches)
 
 export const contains = (set: RangeSet, offset: number): boolean => {
   const range = set[indexFrom(set, offset)]

@@ -13,6 +13,7 @@ import {
   toOperation,
   WILDCARD
 } from "./acl.ts"
+import { findFirstIndex } from "../../util/binarySearch.ts"
 
 export interface AccessRequest {
   readonly resourceType: number
@@ -108,12 +109,8 @@ export class AclIndex {
       all.sort((a, b) => Number(a.resourceName > b.resourceName) - Number(a.resourceName < b.resourceName))
     }
     this.#isSorted = true
-    let [first, end] = [0, all.length]
-    while (first < end) {
-      const middle = (first + end) >>> 1
-      if ((all[middle]?.resourceName ?? prefix) < prefix) first = middle + 1
-      else end = middle
-    }
+    const first = findFirstIndex(all, 0, all.length, prefix, (acls, at, name) => (acls[at] as Acl).resourceName >= name)
+    let end = first
     while (all[end]?.resourceName.startsWith(prefix) === true) end++
     return all.slice(first, end)
   }
