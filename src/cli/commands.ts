@@ -18,6 +18,7 @@ import { runCommand } from "./runCommand.ts"
 import { skipCommand } from "./skipCommand.ts"
 import { statusCommand } from "./statusCommand.ts"
 import { verifyCommand } from "./verifyCommand.ts"
+import { wrapWords } from "../util/text.ts"
 
 export const COMMANDS = {
   init: initCommand,
@@ -57,9 +58,9 @@ const TERMINAL_COLUMNS = 80
 /** Wraps the right column. */
 const columns = (rows: ReadonlyArray<readonly [string, string]>): string => {
   const width = Math.max(...rows.map(([left]) => left.length))
-  const line = new RegExp(`\\S.{0,${TERMINAL_COLUMNS - width - 5}}(?= |$)`, "g")
+  const indent = " ".repeat(width + 4)
   return rows.map(([left, right]) =>
-    `  ${left.padEnd(width)}  ${right.match(line)?.join(`\n${" ".repeat(width + 4)}`)}`
+    `  ${left.padEnd(width)}  ${wrapWords(right, TERMINAL_COLUMNS - indent.length).join(`\n${indent}`)}`
   ).join("\n")
 }
 

@@ -23,6 +23,19 @@ type WordsOf<Text extends string, Found extends string = never> = Text extends `
 export const splitWords = <Text extends string>(text: Text): ReadonlyArray<WordsOf<Text>> =>
   text.trim().split(/\s+/) as Array<WordsOf<Text>>
 
+/** Breaks the text at spaces into lines of at most `width`. A longer word gets its own line. `indent` begins all but the first. */
+export const wrapWords = (text: string, width: number, indent = ""): ReadonlyArray<string> => {
+  const lines: Array<string> = []
+  let line = ""
+  for (const word of text.split(" ")) {
+    if (line !== "" && line.length + 1 + word.length > width) {
+      lines.push(line)
+      line = `${indent}${word}`
+    } else line = line === "" ? word : `${line} ${word}`
+  }
+  return line === "" ? lines : [...lines, line]
+}
+
 /** "45 s", "12 min" or "3 h 5 min" */
 export const formatSpan = (seconds: number): string => {
   const whole = Math.max(0, Math.floor(seconds))

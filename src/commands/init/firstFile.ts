@@ -1,6 +1,7 @@
 /** Renders the file that `onceover init` writes. Pure. */
 import { stringify } from "yaml"
 import { escapeControls } from "../../util/escapeControls.ts"
+import { wrapWords } from "../../util/text.ts"
 
 export const PURPOSES = ["migration", "recovery", "aggregation"] as const
 export type Purpose = (typeof PURPOSES)[number]
@@ -32,9 +33,11 @@ export interface FirstFile {
   readonly flow: ReadonlyArray<Line>
 }
 
+const COMMENT_WIDTH = 111
+
 /** Wraps the text. It may hold names from a cluster, which must not end the comment. */
 const renderComment = (text: string): ReadonlyArray<string> =>
-  escapeControls(text).match(/\S.{0,110}(?= |$)|\S+/g)?.map((line) => `# ${line}`) ?? []
+  wrapWords(escapeControls(text), COMMENT_WIDTH).map((line) => `# ${line}`)
 
 /** JSON is YAML that stays on one line, whatever the value holds. */
 const renderValue = (value: unknown): string =>

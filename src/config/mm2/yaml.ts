@@ -10,20 +10,11 @@ import { listOwnChanges } from "./consumerChanges.ts"
 import { listDifferingDefaults, MM2_DEFAULT } from "./defaults.ts"
 import type { ImportDraft, Entry, Section } from "./draft.ts"
 import type { IgnoredProperty } from "./types.ts"
+import { wrapWords } from "../../util/text.ts"
 
 const WIDTH = 100
 
-const wrap = (text: string, indent = "  "): string => {
-  const lines: Array<string> = []
-  let line = ""
-  for (const word of text.split(" ")) {
-    if (line !== "" && line.length + 1 + word.length > WIDTH) {
-      lines.push(line)
-      line = `${indent}${word}`
-    } else line = line === "" ? word : `${line} ${word}`
-  }
-  return [...lines, line].join("\n")
-}
+const wrap = (text: string, indent = "  "): string => wrapWords(text, WIDTH, indent).join("\n")
 
 /** The `yaml` package takes comments without "#", and with a space before each line. */
 const toComment = (text: string): string => text.split("\n").map((line) => line === "" ? "" : ` ${line}`).join("\n")
