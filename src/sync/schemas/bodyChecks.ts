@@ -4,6 +4,7 @@
  */
 import { isObject, parseJson } from "../../util/json.ts"
 import type { SchemaDefinition } from "./registry.ts"
+import { ByteReader } from "../../kafka/wire/protocol/bytes.ts"
 
 export const LONG_BYTES = 8
 
@@ -25,35 +26,24 @@ const MAX_STEPS = 1_000
 /** A walk that ends at the bound has shown a match if it has come this far. */
 const CONVINCING_BYTES = 32
 
-class Cursor {
-  at = 0
-  readonly #body: Buffer
+const MAX_VARINT_BYTES = 10
 
-  constructor(body: Buffer) {
-    this.#body = body
-  }
-
-  /** NaN if the body has none here. */
-  readVarint(): number {
-    for (let value = 0, shift = 0; this.at < this.#body.length && shift < 70; shift += 7) {
-      const byte = this.#body[this.at++] as number
-      value += (byte & 0x7f) * 2 ** shift
-      if (byte < 0x80) return value
-    }
-    return NaN
-  }
-
-  readonly readLong = (): number => {
-    const bits = this.readVarint()
-    return bits % 2 === 0 ? bits / 2 : -(bits + 1) / 2
-  }
-
-  readonly skip = (length: number): boolean => length >= 0 && (this.at += length) <= this.#body.length
+/** NaN if the body has none here. */
+const readVarint = (reader: ByteReader): number => {
+  const value = reader.scanUvarint(MAX_VARINT_BYTES)
+  return value === Infinity ? NaN : value
 }
 
+const readZigZag = (reader: ByteReader): number => {
+  const bits = readVarint(reader)
+  return bits % 2 === 0 ? bits / 2 : -(bits + 1) / 2
+}
+
+const trySkip = (reader: ByteReader, length: number): boolean => length >= 0 && (reader.position += length) <= reader.end
+
 const isAvroValue = (root: unknown, named: ReadonlyMap<string, unknown>, body: Buffer): boolean => {
-  const cursor = new Cursor(body)
-  const { readLong, skip } = cursor
+  const reader = new ByteReader(body)
+  const readLong = () => readZigZag(reader)
   let steps = 0
   let isUndecided = false
   const skipBlocks = (skipItem: () => boolean): boolean => {
@@ -65,7 +55,7 @@ const isAvroValue = (root: unknown, named: ReadonlyMap<string, unknown>, body: B
     return true
   }
   const skipValue = (type: unknown): boolean => {
-    if (++steps > MAX_STEPS) isUndecided = cursor.at >= CONVINCING_BYTES
+    if (++steps > MAX_STEPS) isUndecided = reader.position >= CONVINCING_BYTES
     if (steps > MAX_STEPS || type === undefined) return false
     if (Array.isArray(type)) return skipValue(type[readLong()])
     const details = isObject(type) ? type : { type }
@@ -76,18 +66,18 @@ const isAvroValue = (root: unknown, named: ReadonlyMap<string, unknown>, body: B
       case "null":
         return true
       case "boolean":
-        return (body[cursor.at++] ?? 2) < 2
+        return (body[reader.position++] ?? 2) < 2
       case "int":
       case "long":
         return !Number.isNaN(readLong())
       case "float":
       case "double":
-        return skip(kind === "float" ? 4 : 8)
+        return trySkip(reader, kind === "float" ? 4 : 8)
       case "bytes":
       case "string":
-        return skip(readLong())
+        return trySkip(reader, readLong())
       case "fixed":
-        return skip(Number(details["size"]))
+        return trySkip(reader, Number(details["size"]))
       case "enum":
         return list("symbols")[readLong()] !== undefined
       case "array":
@@ -102,22 +92,22 @@ const isAvroValue = (root: unknown, named: ReadonlyMap<string, unknown>, body: B
         return skipValue(named.get(shortName(kind)))
     }
   }
-  return skipValue(root) ? cursor.at === body.length : isUndecided
+  return skipValue(root) ? reader.position === body.length : isUndecided
 }
 
 /** Message indexes, and then well-formed fields. */
 const isProtobufValue: BodyCheck = (body) => {
-  const cursor = new Cursor(body)
-  const count = cursor.readLong()
+  const reader = new ByteReader(body)
+  const count = readZigZag(reader)
   if (!(count >= 0)) return false
-  for (let n = 0; n < count; n++) if (!(cursor.readLong() >= 0)) return false
-  while (cursor.at < body.length) {
-    const tag = cursor.readVarint()
+  for (let n = 0; n < count; n++) if (!(readZigZag(reader) >= 0)) return false
+  while (reader.position < body.length) {
+    const tag = readVarint(reader)
     const type = tag % 8
-    const varint = type === 0 || type === 2 ? cursor.readVarint() : 0
+    const varint = type === 0 || type === 2 ? readVarint(reader) : 0
     // By wire type: a varint, 8 bytes, a length, the start and the end of a group, 4 bytes.
     const length = [0, 8, varint, 0, 0, 4][type] ?? -1
-    if (!(tag >= 8 && varint >= 0 && cursor.skip(length))) return false
+    if (!(tag >= 8 && varint >= 0 && trySkip(reader, length))) return false
   }
   return true
 }

@@ -19,7 +19,7 @@
  * Only an entry that names a replayed slot has version 2, so older releases can read the ledger of a flow that never replays.
  */
 import type { TopicPartition } from "../../kafka/wire/partitionName.ts"
-import { ByteReader, ByteWriter, ProtocolError } from "../../kafka/wire/protocol/bytes.ts"
+import { ByteReader, ByteWriter, ProtocolError, tooShort } from "../../kafka/wire/protocol/bytes.ts"
 import type { OffsetRange, RangeSet } from "../../util/offsetRanges.ts"
 
 /** Identifies a source partition permanently. A recreated topic has a new id, and therefore new slots. */
@@ -203,15 +203,9 @@ export const encodeEntry = (entry: LedgerEntry): Buffer => {
 }
 
 export const readNumber = (reader: ByteReader): number => {
-  let value = 0
-  for (let scale = 1; scale < 2 ** 53; scale *= 128) {
-    const byte = reader.int8() & 0xff
-    value += (byte & 0x7f) * scale
-    if (byte < 0x80) {
-      if (Number.isSafeInteger(value)) return value
-      break
-    }
-  }
+  const value = reader.scanUvarint(8)
+  if (Number.isSafeInteger(value)) return value
+  if (Number.isNaN(value)) throw tooShort(1, 0)
   throw new ProtocolError({ what: "a number in the ledger entry is beyond 2^53" })
 }
 

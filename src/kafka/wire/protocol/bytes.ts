@@ -43,7 +43,7 @@ export const writeInt64 = (buffer: Buffer, value: number | bigint, position: num
   buffer.writeUInt32BE(value - high * 0x1_0000_0000, position + 4)
 }
 
-const tooShort = (wanted: number, left: number): ProtocolError =>
+export const tooShort = (wanted: number, left: number): ProtocolError =>
   new ProtocolError({ what: `the message ends early: expected ${wanted} more bytes, found ${left}` })
 
 /** The default of receive.message.max.bytes. */
@@ -112,17 +112,21 @@ export class ByteReader {
     const at = this.#take(16)
     return this.buffer.toString("base64url", at, at + 16)
   }
-  uvarint(): number {
+  /** An unsigned varint, for callers with their own errors. Infinity if it is longer than `maxBytes`, and NaN if it is cut off. */
+  scanUvarint(maxBytes: number): number {
     let value = 0
-    for (let scale = 1; scale <= 2 ** 28; scale *= 128) {
-      const byte = this.buffer[this.#take(1)] as number
+    for (let n = 0, scale = 1; n < maxBytes; n++, scale *= 128) {
+      if (this.position >= this.end) return NaN
+      const byte = this.buffer[this.position++] as number
       value += (byte & 0x7f) * scale
-      if ((byte & 0x80) === 0) {
-        if (value > 0xffff_ffff) break
-        return value
-      }
+      if (byte < 0x80) return value
     }
-    throw new ProtocolError({ what: "a varint is longer than 32 bits" })
+    return Infinity
+  }
+  uvarint(): number {
+    const value = this.scanUvarint(5)
+    if (value <= 0xffff_ffff) return value
+    throw Number.isNaN(value) ? tooShort(1, 0) : new ProtocolError({ what: "a varint is longer than 32 bits" })
   }
   slice(length: number): Buffer {
     const at = this.#take(length)
