@@ -2,11 +2,12 @@
  * Lets the idle flows of a process list a cluster's topics once for all of them. A centre has topics for each of its sites, so a
  * listing for each flow would cost the square of their number. A digest only tells that something has changed: no decision rests on it.
  */
-import { Context, Deferred, Effect, Option } from "effect"
+import { Deferred, Effect, Option } from "effect"
 import { hash } from "node:crypto"
 import type { Cluster } from "../kafka/wire/cluster.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { nowMs } from "../kafka/wire/retry.ts"
+import { defineSharedMap } from "../util/sharedMap.ts"
 
 const MAX_AGE_MS = 5_000
 
@@ -17,12 +18,9 @@ interface Listing {
 }
 
 /** By `identifyClient`. */
-const RecentListings = Context.Reference<Map<string, Listing> | null>("onceover/RecentListings", {
-  defaultValue: () => null
-})
+const recentListings = defineSharedMap<Listing>("RecentListings")
 
-export const shareListings = <A, E, R>(work: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-  Effect.suspend(() => Effect.provideService(work, RecentListings, new Map()))
+export const shareListings = recentListings.share
 
 /** Changes when a topic is created, deleted, recreated or given more partitions. */
 export const digestTopics = (cluster: Cluster): Effect.Effect<string, WireError> =>
@@ -34,7 +32,7 @@ export const digestTopics = (cluster: Cluster): Effect.Effect<string, WireError>
 
 /** Like `digestTopics`, but may return what a client with the same `identity` has seen in the last few seconds. */
 export const digestRecentTopics = Effect.fnUntraced(function*(cluster: Cluster, identity: string) {
-  const listings = yield* RecentListings
+  const listings = yield* recentListings.current
   const atMs = yield* nowMs
   const recent = listings?.get(identity)
   if (recent !== undefined && atMs - recent.atMs < MAX_AGE_MS) {

@@ -8,7 +8,7 @@
  * There is no lock. A process writes a key only if it is the leader, or if any process would write the same value. Commands
  * are ordered (orderedRecords.ts).
  */
-import { Clock, Context, Effect, Option, type Scope, Semaphore } from "effect"
+import { Clock, Effect, Option, type Scope, Semaphore } from "effect"
 import { confirmCompacted } from "../../kafka/admin/emptyFetch.ts"
 import { makeProducer, type Producer, produceWithin } from "../../txn/producer/producer.ts"
 import { flowOfTopic, flowTopicName } from "../../txn/ledger/ledgerTopic.ts"
@@ -30,6 +30,7 @@ import { isTopicId, wasRecreated } from "../../kafka/wire/topicId.ts"
 import type { Log } from "../../util/log.ts"
 import { ControlCache, isProposal } from "./orderedRecords.ts"
 import type { ControlRecord, ControlRecords } from "./recordKind.ts"
+import { defineSharedMap } from "../../util/sharedMap.ts"
 
 export interface ControlLog {
   /** The cached records; sends no request. */
@@ -131,13 +132,10 @@ export const readToEnd = Effect.fnUntraced(function*(
 })
 
 /** By cluster, topic id and leader epoch: the reader that has last read that log from its start. An election may truncate the log. */
-const KeptLogs = Context.Reference<Map<string, ControlTopic> | null>("onceover/KeptControlLogs", {
-  defaultValue: () => null
-})
+const keptLogs = defineSharedMap<ControlTopic>("KeptControlLogs")
 
 /** Within `work`, a log starts with a copy of what an earlier one has read, and not at the topic's first record. */
-export const keepControlLogs = <A, E, R>(work: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-  Effect.suspend(() => Effect.provideService(work, KeptLogs, new Map()))
+export const keepControlLogs = keptLogs.share
 
 class ControlTopic {
   readonly #options: ControlLogOptions
@@ -226,7 +224,7 @@ class ControlTopic {
   #readFromStart({ id, partitions }: TopicMetadata): Effect.Effect<void, WireError> {
     return Effect.gen({ self: this }, function*() {
       const epoch = partitions[0]?.leaderEpoch ?? -1
-      const kept = isTopicId(id) && epoch >= 0 ? yield* KeptLogs : null
+      const kept = isTopicId(id) && epoch >= 0 ? yield* keptLogs.current : null
       const key = JSON.stringify([this.#options.target.name, id, epoch])
       const earlier = kept?.get(key)
       this.#contents = new ControlCache()

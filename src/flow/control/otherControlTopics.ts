@@ -6,7 +6,7 @@
  *
  * A topic that cannot be read is returned as such, and never as a flow without records.
  */
-import { Context, Effect, Result, type Scope, Semaphore } from "effect"
+import { Effect, Result, type Scope, Semaphore } from "effect"
 import { findTopic, internalTopic } from "../../kafka/admin/internalTopic.ts"
 import { listReachableHighWatermarks } from "../../kafka/admin/listOffsets.ts"
 import type { Cluster, TopicMetadata } from "../../kafka/wire/cluster.ts"
@@ -19,6 +19,7 @@ import { CONTROL_FETCH, controlTopicName, flowOfControlTopic, readToEnd } from "
 import { ControlCache } from "./orderedRecords.ts"
 import type { ControlRecords } from "./recordKind.ts"
 import { allows, READ, readTopicOperations } from "../../kafka/admin/authorizedOperations.ts"
+import { defineSharedMap } from "../../util/sharedMap.ts"
 
 export interface FlowRecords {
   readonly name: string
@@ -75,17 +76,14 @@ type TopicCopies = Map<string, TopicCopy>
 const copiesByCluster = new WeakMap<Cluster, TopicCopies>()
 
 /** By `identifyClient`, because each flow may have its own principal. */
-const SharedCopies = Context.Reference<Map<string, TopicCopies> | null>("onceover/SharedControlTopics", {
-  defaultValue: () => null
-})
+const sharedCopies = defineSharedMap<TopicCopies>("SharedControlTopics")
 
 /** Within `work`, clients with the same identity continue each other's reads. So the flows into a centre read each topic once. */
-export const shareControlTopics = <A, E, R>(work: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-  Effect.suspend(() => Effect.provideService(work, SharedCopies, new Map()))
+export const shareControlTopics = sharedCopies.share
 
 /** Lets the reads through this client continue each other until the scope closes. Otherwise each starts at the first record. */
 export const keepControlTopics = (cluster: Cluster, identity: string): Effect.Effect<void, never, Scope.Scope> =>
-  SharedCopies.use((shared) => {
+  sharedCopies.current.use((shared) => {
     if (copiesByCluster.has(cluster)) return Effect.void
     const copies: TopicCopies = shared?.get(identity) ?? new Map()
     shared?.set(identity, copies)

@@ -5,7 +5,7 @@
  * between markers that are much newer than they are. So if the answer falls among the offsets in question, this fetches the batches
  * there, in the middle and at the end. If those are all older, it reads the batches in between, as far as the query allows.
  */
-import { Clock, Context, Effect } from "effect"
+import { Clock, Effect } from "effect"
 import { listReachableOffsetsAtTime } from "../../kafka/admin/listOffsets.ts"
 import { fetchAt, type IdentifiedPartition } from "../../kafka/group/fetch/fetchPartition.ts"
 import type { Cluster } from "../../kafka/wire/cluster.ts"
@@ -13,6 +13,7 @@ import { OperationFailed, type WireError } from "../../kafka/wire/errors.ts"
 import { EARLIEST } from "../../kafka/wire/messages/listOffsets.ts"
 import { partitionNameOf } from "../../kafka/wire/partitionName.ts"
 import { type Expiry, findKeptStart, NO_EXPIRY } from "./judge.ts"
+import { defineSharedMap } from "../../util/sharedMap.ts"
 
 /** A retention, or the fixed time that one had reached. */
 export type AgeLimit = { readonly retentionMs: number } | { readonly olderThanMs: number }
@@ -185,13 +186,10 @@ interface KeptAnswers {
 const answersByClient = new WeakMap<Cluster, KeptAnswers>()
 
 /** By cluster alias. */
-const CommandAnswers = Context.Reference<Map<string, KeptAnswers> | null>("onceover/CommandAnswers", {
-  defaultValue: () => null
-})
+const commandAnswers = defineSharedMap<KeptAnswers>("CommandAnswers")
 
 /** Within `work`, the answers outlast their connections. So `promote --wait` need not ask again once the clients have stopped. */
-export const keepExpiryAnswers = <A, E, R>(work: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-  Effect.suspend(() => Effect.provideService(work, CommandAnswers, new Map()))
+export const keepExpiryAnswers = commandAnswers.share
 
 const recallAnswers = (
   cluster: Cluster,
@@ -215,7 +213,7 @@ export const readExpiry = Effect.fnUntraced(function*(
   queries: ReadonlyArray<ExpiryQuery>
 ): Effect.fn.Return<FindExpiry, WireError> {
   const nowMs = yield* Clock.currentTimeMillis
-  const answers = recallAnswers(cluster, yield* CommandAnswers, nowMs)
+  const answers = recallAnswers(cluster, yield* commandAnswers.current, nowMs)
   const limited = queries.filter(({ end, limit }) => end > 0 && toCutoffMs(limit, nowMs) > 0)
   const distinct = new Map(limited.map((query) => [keyOf(query), query]))
   const open = [...distinct].filter(([key]) => (answers.get(key)?.validUntilMs ?? 0) <= nowMs).map(([, query]) => query)
