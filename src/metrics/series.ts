@@ -5,7 +5,8 @@
  * Metric.update is too slow here: it looks up the series by its labels on every call, and takes one histogram observation at a time.
  * Here an update is an addition, and one observation can cover a whole batch.
  *
- * Note: registerUnsafe, the registry's entries and Prometheus formatting are unstable in Effect 4. Only this file and text.ts use them.
+ * Note: registerUnsafe, the registry's entries and Prometheus formatting are unstable in Effect 4, so a minor release may change them.
+ * That is why package.json accepts only the patches of one minor release.
  */
 import { Context, Metric } from "effect"
 import { findFirstIndex } from "../util/binarySearch.ts"

@@ -39,7 +39,8 @@ const readZigZag = (reader: ByteReader): number => {
   return bits % 2 === 0 ? bits / 2 : -(bits + 1) / 2
 }
 
-const trySkip = (reader: ByteReader, length: number): boolean => length >= 0 && (reader.position += length) <= reader.end
+const trySkip = (reader: ByteReader, length: number): boolean =>
+  length >= 0 && (reader.position += length) <= reader.end
 
 const isAvroValue = (root: unknown, named: ReadonlyMap<string, unknown>, body: Buffer): boolean => {
   const reader = new ByteReader(body)
