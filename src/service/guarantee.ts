@@ -20,6 +20,7 @@ import { claimInstance } from "./instanceId.ts"
 import type { Log } from "../util/log.ts"
 import { partitionName } from "../kafka/wire/partitionName.ts"
 import { aboutTopic } from "../flow/findings/finding.ts"
+import { BROKER_RESTART_MS } from "../flow/status/brokerProblems.ts"
 import { GATHER_MS } from "../flow/status/flowState.ts"
 import type { ProblemOwner } from "../flow/status/problems.ts"
 import { rest } from "../util/pace.ts"
@@ -67,9 +68,11 @@ const fetchBothFeatures = ({ source, target }: FlowClusters): Effect.Effect<stri
     Effect.catch(() => Effect.succeed(null))
   )
 
+/** A partition accepts no record while its leader restarts or changes, and the producer gets past that by itself. */
 const TARGET_PARTITIONS: ProblemOwner = {
   name: "target partitions",
   shownAs: "stall",
+  graceMs: BROKER_RESTART_MS,
   quietMs: GATHER_MS,
   describeEnd: (subjects) => `the flow no longer waits for ${subjects} on the target`
 }

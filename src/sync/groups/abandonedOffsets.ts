@@ -49,7 +49,8 @@ const isOvertaken = (source: Cluster, snapshot: TranslationSnapshot, request: Re
   const deleted = start - request.position
   const mapped = deleted > 0 && hasMappedRecord(snapshot, request, start)
   if (mapped !== null) return Effect.succeed(mapped)
-  if (deleted <= MAX_WITHOUT_RECORD.without) return Effect.succeed(false)
+  // A group at offset 0 has read no transaction, so it is not at a marker.
+  if (request.position > 0 && deleted <= MAX_WITHOUT_RECORD.without) return Effect.succeed(false)
   if (deleted > MAX_WITHOUT_RECORD.withTransactions) return Effect.succeed(true)
   return source.retrying(startsWithTransactions(source, request, start), { topic: request.topic.source }).pipe(
     Effect.map((hasTransactions) => !hasTransactions),

@@ -59,6 +59,9 @@ const notePositions = (site: HealthySite, { mode, partitions, since, source }: F
   }
 }
 
+/** The findings of a process that cannot start, because it reaches no broker of a cluster. */
+const WHILE_WAITING: ReadonlySet<string> = new Set(["lag-unknown", "control-topic-unusable"])
+
 const judgeFlow = (site: HealthySite, host: string, { failover, name, partitions, reason, state }: Flow): void => {
   if (state === "failed") site.object("a flow failed", `${host}: ${name}: ${reason}`)
   const hasLeaders = site.nowMs > site.offlineUntilMs + RECONNECT_MS
@@ -66,7 +69,10 @@ const judgeFlow = (site: HealthySite, host: string, { failover, name, partitions
     site.object("held a partition", `${host}: ${one.topic}-${one.partition}: ${one.reason}`)
   }
   if (failover?.ready !== false || !site.isProtected) return
-  const cause = failover.findings.find(({ outcome }) => outcome === "stops") ?? failover.findings[0]
+  const stopping = failover.findings.filter(({ outcome }) => outcome === "stops")
+  const unexcused = stopping.filter(({ code }) => hasLeaders || state !== "retrying" || !WHILE_WAITING.has(code))
+  if (stopping.length > 0 && unexcused.length === 0) return
+  const cause = unexcused[0] ?? failover.findings[0]
   site.object(`not ready for ${cause?.code}`, `${host}: ${name}: ${cause?.message}`)
 }
 

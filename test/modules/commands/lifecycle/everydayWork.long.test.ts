@@ -149,6 +149,26 @@ describe("a stall that the file accepts", () => {
   })
 })
 
+test("the target blocks the flow only if it is down for longer than a broker's restart", function*() {
+  const world = yield* makeRecoveryWorld()
+  const { east, until, west } = world
+  const { status } = yield* world.start
+  const readState = () => Effect.runSync(status).flows[0].state
+  yield* until(() => west.read("orders") === "abc")
+  west.stopBroker(1)
+  east.write("orders", "d")
+  const states = new Set()
+  for (let tenths = 0; tenths < 100; tenths++) {
+    if (tenths === 30) west.startBroker(1)
+    states.add(readState())
+    yield* Effect.sleep(100)
+  }
+  assert.deepStrictEqual([[...states], west.read("orders")], [["running"], "abcd"])
+  west.stopBroker(1)
+  east.write("orders", "e")
+  yield* until(() => readState() === "blocked")
+})
+
 test("a deleted group is a warning, which one printed step ends", function*() {
   const { catchUp, east, run, west } = yield* makeRecoveryWorld()
   yield* catchUp

@@ -1,6 +1,7 @@
 /** What a retention.bytes excuses, for a topic and for the groups that its limit has overtaken. */
 import { assert, describe } from "@effect/vitest"
 import { Clock, Effect } from "effect"
+import { alterGroupOffsets } from "../../../../src/kafka/admin/groups.ts"
 import { describeConfigs } from "../../../../src/kafka/wire/messages/describeConfigs.ts"
 import { describeLogDirs } from "../../../../src/kafka/wire/messages/describeLogDirs.ts"
 import { CLUSTER_AUTHORIZATION_FAILED } from "../../../../src/kafka/wire/protocol/errorCodes.ts"
@@ -233,6 +234,26 @@ describe("a group that has not read records which only the source has", () => {
           yield* catchUp
         }
         east.deleteRecords("logs", 0, offsetOf(east, "a"))
+        west.configure("topic", "logs", { "retention.bytes": FOUR_RECORDS })
+        applyLimit(west, "g")
+        assert.include((yield* run("promote", code === "unread-records" ? 1 : 0)).find(code, "audit"), { records: 6 })
+      })
+  )
+
+  itVirtual.each([[0, "unread-deleted"], [1, "unread-records"]] as const)(
+    "is overtaken by one offset that was deleted before the flow began only if that cannot be a marker (offset %d)",
+    ([offset, code]) =>
+      Effect.gen(function*() {
+        const world = yield* makeRecoveryWorld([], { "topic.settings.pinned": { logs: ["retention\\.bytes"] } })
+        const { catchUp, east, run, west } = world
+        east.write("logs", "x".repeat(offset + 1))
+        const committed = { topic: "logs", partition: 0, offset, metadata: "" }
+        yield* alterGroupOffsets(yield* east.cluster("team"), "audit", "consumer", [committed])
+        east.deleteRecords("logs", 0, offset + 1)
+        for (const letter of LETTERS) {
+          write(east, letter)
+          yield* catchUp
+        }
         west.configure("topic", "logs", { "retention.bytes": FOUR_RECORDS })
         applyLimit(west, "g")
         assert.include((yield* run("promote", code === "unread-records" ? 1 : 0)).find(code, "audit"), { records: 6 })
