@@ -193,7 +193,7 @@ export const GROUP_FINDINGS = {
     clearedBy: "reading",
     isChosen: true,
     about:
-      "A group has not read old records that the target lacks, and one of three facts makes that a warning instead of `unread-records`. The source has deleted some of the group's unread records too, as happens to an abandoned group. Or an earlier move has put the group at the start of the source's log, and it has not run there. In both cases, the topic must have only `copy-starts-later` for the missing records. Or, in a failback, the target had deleted them while it was the primary, and keeps records as long as the source does. A raised retention counts from the next config sync, or at once if the topic is paused. If the application needs the records, let the group read them on the source first. `promote --wait` warns before it waits for the clients."
+      "A group has not read old records that the target lacks, and one of three facts makes that a warning instead of `unread-records`. The source has deleted some of the group's unread records too, as happens to an abandoned group. Or an earlier move has put the group at the start of the source's log, and it has not run there. In both cases, the topic must have only `copy-starts-later` for the missing records, and they must not precede the flow's start. Or, in a failback, the target had deleted them while it was the primary, and keeps records as long as the source does. A raised retention counts from the next config sync, or at once if the topic is paused. If the application needs the records, let the group read them on the source first. `promote --wait` warns before it waits for the clients."
   },
   "unread-expired": {
     ...APPLICATION,

@@ -11,7 +11,7 @@ import { readRetentions, type Retention, UNLIMITED } from "../../integrity/diffe
 import type { ResumeRequest } from "../../offsets/bounds.ts"
 import { toSourcePartition, type TranslationSnapshot } from "../../offsets/snapshot.ts"
 import type { Translator } from "../../offsets/translator.ts"
-import { EMPTY, endOf, intersect, type RangeSet, subtract } from "../../util/offsetRanges.ts"
+import { EMPTY, endOf, intersect, type RangeSet, subtract, union } from "../../util/offsetRanges.ts"
 import { findAbandonment } from "./abandonedOffsets.ts"
 import { listUncomparedChanges } from "../configs/changedCopies.ts"
 
@@ -26,7 +26,7 @@ export interface MissedOffsets {
 
 /**
  * - deletedAsPrimary: the target had deleted the records while it was the primary.
- * - overtaken, unused: the group is abandoned (abandonedOffsets.ts), and the topic's own judgment excuses the missing records.
+ * - overtaken, unused: the group is abandoned (abandonedOffsets.ts), and the topic's own judgment excuses their deletion.
  */
 const GROUP_EXCUSES = ["deletedAsPrimary", "overtaken", "unused"] as const
 
@@ -51,7 +51,10 @@ const SCAN_BYTES = 64 * 1024 * 1024
 
 type FindRetention = (topic: string) => Retention | null
 
-/** For each abandoned group: the missed offsets that the topic's own judgment excuses. */
+/**
+ * For each abandoned group: the missed offsets that the topic's own judgment excuses. The flow's start excuses none, because
+ * retention also overtakes a group that only lags, and the target has never had those records.
+ */
 const judgeAbandoned = Effect.fnUntraced(function*(
   flow: JudgedFlow,
   translator: Translator,
@@ -79,7 +82,7 @@ const judgeAbandoned = Effect.fnUntraced(function*(
   const pairs = (yield* Effect.forEach(all, measure, { concurrency: CONCURRENCY })).flat()
   return new Map((yield* judgePairs(flow, pairs)).map(({ excuse, judged, measured, request }) => [
     request,
-    { [excuse]: subtract(measured.onlyOnSource, judged.onlyOnSource.lost) }
+    { [excuse]: subtract(measured.onlyOnSource, union(judged.onlyOnSource.lost, judged.onlyOnSource.beforeStart)) }
   ]))
 })
 

@@ -1,7 +1,7 @@
 /** After a planned `promote`, each topic and group is equivalent on the target, or a finding of the right kind names it. */
 import type { FindingCode } from "../../../src/catalog/catalog.ts"
 import type { Invocation } from "../invocation.ts"
-import { type Log, toValues } from "../view.ts"
+import { toValues } from "../view.ts"
 import type { Oracle, Written } from "./oracle.ts"
 import { listValues } from "./violation.ts"
 
@@ -43,10 +43,6 @@ export const listPurgedUnread = (oracle: Oracle, group: string, isMoved = true):
     return oracle.toRecords(unread).filter(({ value }) => purged.has(value))
   })
 
-/** The log has deleted a record that the group had not read. A warning is then enough for those before the flow's start. */
-const hasLostUnread = ({ committed, entries, start }: Log, group: string): boolean =>
-  entries.some(({ offset }) => offset >= (committed.get(group) ?? Infinity) && offset < start)
-
 export const judgeGroup = (oracle: Oracle, command: Invocation, group: string): void => {
   const reader = oracle.readers.get(group)!
   if (reader.hasMoved) return
@@ -60,10 +56,8 @@ export const judgeGroup = (oracle: Oracle, command: Invocation, group: string): 
   }
   expect(2, "that rereads", reread, "group-rereads")
   const wasPurged = absent.filter(isLost).every(({ value }) => oracle.purged.has(value))
-  const precedesStart = (record: Written) => record.copies === 0 && !oracle.isOwed(record)
-  const isOvertaken = absent.filter(isLost).every((record) => precedesStart(record) && hasLostUnread(record.log, group))
   const hasExpired = (oracle.hasShortRetention || wasPurged) && command.names(oracle.route, group, "unread-expired") ||
-    (wasPurged || isOvertaken) && command.names(oracle.route, group, "unread-deleted")
+    wasPurged && command.names(oracle.route, group, "unread-deleted")
   if (!hasExpired) expect(1, "whose unread records are missing", absent.filter(isLost), "unread-records")
   expect(7, "that is ahead on the target", skipped.filter(isNeeded), "group-ahead")
   if (isTangled(oracle) || oracle.hasShortRetention) return

@@ -204,6 +204,24 @@ describe("a group that has not read records which only the source has", () => {
       assert.include(refused.find("unread-records", "audit"), { records: 5, outcome: "stops" })
     }))
 
+  itVirtual.each([{ "topic.start": { logs: "latest" } }, { "auto.offset.reset": "latest" }])(
+    "stops the move if they precede the flow's start, although the source has overtaken it (%j)",
+    (settings) =>
+      Effect.gen(function*() {
+        const { catchUp, east, run, west } = yield* makeRecoveryWorld([], settings)
+        east.write("logs", "abcdefgh")
+        yield* east.consumeThrough("audit", "logs", "a")
+        yield* catchUp
+        east.write("logs", "ij")
+        yield* catchUp
+        east.expireBefore("logs", "f")
+        assert.include((yield* run("promote", 1)).find("unread-records", "audit"), { records: 3, outcome: "stops" })
+        yield* east.consumeThrough("audit", "logs", "h")
+        yield* run("promote")
+        assert.strictEqual(west.unread("audit", "logs"), "ij")
+      })
+  )
+
   /** The group has read a committed transaction, which the source has deleted with all that precedes "a". */
   const AFTER_LAST_READ = {
     "its marker": [[], "unread-records"],
