@@ -76,6 +76,10 @@ export const judgeUnmovedGroup = (oracle: Oracle, command: Invocation, group: st
   oracle.fail(2, "promote did not name a group that rereads", `${group}: ${listValues(reread)}`)
 }
 
+/** The findings that may stand for missing records. Without a fault, only a replay keeps `promote` from comparing a copy. */
+export const listComparisonCodes = (oracle: Oracle, command: Invocation): ReadonlyArray<FindingCode> =>
+  command.isUndisturbed && !oracle.had("replay") ? ["differences"] : ["differences", "not-compared"]
+
 export const judgeTopic = (oracle: Oracle, command: Invocation): void => {
   const { route, sources, targets } = oracle
   if (sources.length === 0) return
@@ -85,5 +89,6 @@ export const judgeTopic = (oracle: Oracle, command: Invocation): void => {
   }
   expect(command.lists(route), "that it left out", "topic-not-reversed")
   expect(targets.length >= sources.length, "that lacks partitions", "partitions-differ")
-  expect(oracle.missing.every(({ copies }) => copies > 0), "that lacks records", "differences", "not-compared")
+  const isComplete = oracle.missing.every(({ copies }) => copies > 0)
+  expect(isComplete, "that lacks records", ...listComparisonCodes(oracle, command))
 }

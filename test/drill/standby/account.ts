@@ -5,7 +5,7 @@
 import type { FindingCode } from "../../../src/catalog/catalog.ts"
 import type { Invocation } from "../invocation.ts"
 import type { Oracle, Written } from "../oracle/oracle.ts"
-import { isTangled, predictOutlook } from "../oracle/promotion.ts"
+import { isTangled, listComparisonCodes, predictOutlook } from "../oracle/promotion.ts"
 import { listValues } from "../oracle/violation.ts"
 import type { Step } from "../steps.ts"
 import { type Log, toValues } from "../view.ts"
@@ -133,7 +133,7 @@ export const expectAccount = (world: World, command: Invocation): () => void => 
         (reason === "deleted on the source" || sources.some((log) => toValues(log.slice()).has(record.value)))
       const untold = absences.filter(isAbsent)
         .filter(({ reason }) =>
-          !command.names(route, route.topic, "differences", "not-compared", ...COVERED_BY[reason])
+          !command.names(route, route.topic, ...listComparisonCodes(oracle, command), ...COVERED_BY[reason])
         )
       failFor(world, untold, "promote exited with 0, although", `${command}`)
     }
