@@ -1,7 +1,4 @@
-/**
- * The commands as calls of the library. Each refuses an invalid option with CommandError, before it connects. `checkService` and
- * `verify` have no error type, which is public API, so for them it is a defect.
- */
+/** The commands as calls of the library. Each refuses an invalid option with CommandError, before it connects. */
 import { Effect, Predicate, Record, Schema } from "effect"
 import { isDeepStrictEqual } from "node:util"
 import { ACCEPTABLE_CODES } from "../catalog/catalog.ts"
@@ -52,9 +49,8 @@ const CheckSchema = Schema.Struct({
 })
 
 /** Does what `onceover check` does, and returns its `--json` report. Check the report's `ok`. */
-export const checkService = (config: ResolvedConfig, options: CheckOptions = {}): Effect.Effect<CheckReport> =>
+export const checkService = (config: ResolvedConfig, options: CheckOptions = {}): Effect.Effect<CheckReport, CommandError> =>
   decodeOptions("checkService", CheckSchema, options).pipe(
-    Effect.orDie,
     Effect.flatMap((given) => checkFlows(withRemedyPath(config), given)),
     inSpan("checkService")
   )
@@ -117,8 +113,8 @@ const readVerifyOptions = Effect.fnUntraced(function*(
 export const verify = Effect.fnUntraced(function*(
   config: ResolvedConfig,
   selected: VerifySelection = {}
-): Effect.fn.Return<VerifyReport> {
-  const options = yield* Effect.orDie(readVerifyOptions(config, selected))
+): Effect.fn.Return<VerifyReport, CommandError> {
+  const options = yield* readVerifyOptions(config, selected)
   return yield* Effect.catch(
     verifyService(withRemedyPath(config), options, () => {}),
     ({ message }) =>
@@ -147,22 +143,12 @@ const makePromoteSchema = (config: ResolvedConfig) =>
     dryRun: Schema.optionalKey(Flag)
   })
 
-const isEmptyList = (value: unknown): boolean => Array.isArray(value) && value.length === 0
-
-/** Beside another selection, an empty list cannot mean "everything", so it counts as left out. */
-const dropEmptyLists = (options: PromoteOptions): PromoteOptions => {
-  if (!isObject(options)) return options
-  const { groupPattern, groups, topicPattern, topics }: PromoteOptions = options
-  if (![topics, topicPattern, groups, groupPattern].some((one) => (one?.length ?? 0) > 0)) return options
-  return { ...options, topics: isEmptyList(topics) ? null : topics, groups: isEmptyList(groups) ? null : groups }
-}
-
 /** Does what `onceover promote` does, and returns its `--json` report. Check the report's `ok`. */
 export const promote = Effect.fnUntraced(function*(
   config: ResolvedConfig,
   options: PromoteOptions = {}
 ): Effect.fn.Return<PromoteReport, CommandError> {
-  const given = yield* decodeOptions("promote", makePromoteSchema(config), dropEmptyLists(options))
+  const given = yield* decodeOptions("promote", makePromoteSchema(config), options)
   const unforced = (["waitMs", "groups", "groupPattern"] as const).find((option) => option in given)
   if (given.force === true && unforced !== undefined) {
     return yield* refuse(`promote: "${unforced}" cannot be combined with "force"`)
@@ -241,21 +227,13 @@ const makeOffsetsSchema = (config: ResolvedConfig) =>
       .annotate({ description: `an object whose kind is one of ${KINDS.join(", ")}` })
   })
 
-/** A record may be spread into a position. If `reverse` is given, none of its other keys can be a misspelled option. */
-const dropRecordFields = (question: OffsetsQuestion): OffsetsQuestion => {
-  if (question.kind !== "position" || question.reverse === undefined) return question
-  const { kind, offset, partition, reverse, topic } = question
-  return { kind, topic, partition, offset, reverse }
-}
-
 /** Translates offsets between source and target, as `onceover offsets` does. */
 export const offsetsOf = Effect.fnUntraced(function*(
   config: ResolvedConfig,
   request: Pick<OffsetsRequest, "question"> & OptionalOptions<Pick<OffsetsRequest, "flow">>
 ): Effect.fn.Return<ReadonlyArray<OffsetRow>, OpenError | CommandError> {
   const { flow = null, question: { kind } } = yield* decodeOptions("offsetsOf", makeOffsetsSchema(config), request)
-  const given = dropRecordFields(request.question)
-  const question = yield* decodeOptions<OffsetsQuestion>("offsetsOf's question", QUESTIONS[kind], given)
+  const question = yield* decodeOptions<OffsetsQuestion>("offsetsOf's question", QUESTIONS[kind], request.question)
   if (question.kind === "group" && question.rewind === true && !question.commit) {
     return yield* refuse(`offsetsOf's question: "rewind" needs "commit"`)
   }

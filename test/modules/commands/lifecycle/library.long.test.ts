@@ -1,7 +1,7 @@
 /** The library's calls, and `verify --topic`, on the file that `init` writes. */
 import { inVirtualTime } from "../../../kit/virtualTime.ts"
 import { assert, describe, it } from "@effect/vitest"
-import { Cause, Effect, Layer } from "effect"
+import { Effect, Layer } from "effect"
 import * as library from "../../../../src/index.ts"
 import { makeRecoveryWorld } from "./recoveryWorld.ts"
 
@@ -40,21 +40,12 @@ describe("a library call", () => {
       assert.include(flows[0]?.problem, `a topic "ordres"`)
     })))
 
-  it("has the types, and takes the options, that programs for 0.6.0 rely on", () =>
+  it("accepts equal bounds, a sample of 0 and an unlimited wait", () =>
     inVirtualTime(Effect.gen(function*() {
       const config = (yield* makeMirroredWorld).config()
-      const at = { offset: 1 }
-      const verified: Effect.Effect<library.VerifyReport> = library.verify(config, { from: at, to: { ...at } })
-      assert.deepStrictEqual((yield* verified).limitedBy, ["--from", "--to"])
-      const checked: Effect.Effect<{ readonly ok: boolean }> = library.checkService(config, { sample: 0 })
-      assert.isTrue((yield* checked).ok)
-      const record = { topic: "orders", partition: 0, offset: 1, key: "a" }
-      const question = { ...record, kind: "position", reverse: false } as const
-      assert.lengthOf(yield* library.offsetsOf(config, { flow: null, question }), 1)
-      for (const selected of [{ topics: ["orders"], groups: [] }, { topics: [], topicPattern: "orders" }]) {
-        const promoted = yield* library.promote(config, { ...selected, dryRun: true })
-        assert.lengthOf(promoted.flows[0]?.topics ?? [], 1)
-      }
+      const { limitedBy } = yield* library.verify(config, { from: { offset: 1 }, to: { offset: 1 } })
+      assert.deepStrictEqual(limitedBy, ["--from", "--to"])
+      assert.isTrue((yield* library.checkService(config, { sample: 0 })).ok)
       assert.isTrue((yield* library.promote(config, { waitMs: Infinity })).ok)
     })))
 
@@ -71,7 +62,7 @@ describe("a library call", () => {
     ["promote", { dryrun: true }, /dryrun is not an option; .* did you mean "dryRun"/],
     ["promote", { topic: "orders" }, /topic is not an option; .* did you mean "topics"/],
     ["promote", { topics: [] }, /topics is an empty list/],
-    ["promote", { topics: [], groups: [] }, /topics is an empty list/],
+    ["promote", { topics: ["orders"], groups: [] }, /groups is an empty list/],
     ["promote", { groups: [] }, /groups is an empty list/],
     ["promote", { waitMs: -1 }, /waitMs is -1/],
     ["promote", { force: "false" }, /force is "false"; allowed: true, false/],
@@ -111,9 +102,7 @@ describe("a library call", () => {
     it.effect(`${call} refuses ${JSON.stringify(options)} before it connects`, () =>
       Effect.gen(function*() {
         const called: Effect.Effect<unknown, unknown> = calls[call](yield* unreachable, options as never)
-        const cause = yield* Effect.flip(Effect.sandbox(called))
-        assert.strictEqual(Cause.hasDies(cause), call === "verify" || call === "checkService")
-        const error = Cause.squash(cause)
+        const error = yield* Effect.flip(called)
         assert.instanceOf(error, library.CommandError)
         assert.match(error.message, message)
       }))
