@@ -19,7 +19,7 @@ export interface FieldRole<Written, Resolved> {
   readonly convert?: (value: Written) => Resolved
   /**
    * Processes must agree on a setting that affects the copy or what the leader syncs. A function means "agree" too, and returns
-   * what they compare. The compared value of a released setting must never change, or a rolling upgrade would warn of it.
+   * what they compare. If a release changes the compared value, the processes warn of it during the rolling upgrade.
    */
   readonly processes:
     | "may-differ"

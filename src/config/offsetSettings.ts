@@ -19,13 +19,7 @@ export const offsetSettings = {
   ).field("groups", { convert: translatePatterns, processes: "agree", reverse: "same" }),
   "groups.exclude": patterns.optional(JSON.stringify(DEFAULT_GROUP_EXCLUDES)).about(
     "Groups that are not synced even if `groups` matches them. Your list replaces the default list. In the default list, `onceover-.*` matches the default group ids of other onceover flows.\n\nThe groups through which this file's flows read the source are always excluded. So is the group of a flow in another file, even with a custom `group.id`, if that flow runs in consumer mode or has a ledger on the same target. If any other mirror reads the source, list its group in this setting."
-  ).composed({
-    // The default is reported as 0.1.0's, so that a rolling upgrade finds no difference.
-    processes: (
-      { groupsExclude, isGroupsExcludeSet }
-    ) => [...groupsExclude, ...isGroupsExcludeSet ? [] : ["connect-.*"]],
-    reverse: "same"
-  }),
+  ).composed({ processes: ({ groupsExclude }) => groupsExclude, reverse: "same" }),
   "refresh.groups.interval.seconds": seconds.default(5).about("How often the flow checks the source for new groups.")
     .field("refreshGroupsIntervalMs", { convert: toMillis, processes: "may-differ", reverse: "same" }),
   "sync.group.offsets.enabled": flag.default(true).about(

@@ -23,16 +23,13 @@ const sanitize = (name: string): string => name.replace(/[^A-Za-z0-9._-]/g, "_")
 const hash = (text: string): string => createHash("sha256").update(text).digest("hex").slice(0, 16)
 
 /**
- * Linux uses abstract sockets, which leave no file after a kill and cannot be taken by two processes at once. The first is the same
- * for all users, because `promote` may run the flow as root beside the service. Releases up to 0.9.0 know only the second.
- * Other systems use a socket file.
+ * Linux uses abstract sockets, which leave no file after a kill and cannot be taken by two processes at once. The name is the same
+ * for all users, because `promote` may run the flow as root beside the service. Other systems use a socket file.
  */
-const listPaths = (flow: string, n: number): ReadonlyArray<string> => {
+const makePath = (flow: string, n: number): string => {
+  if (process.platform === "linux") return `\0onceover-host-${hash(flow)}-${n}`
   // os.userInfo() throws for a user id without a passwd entry, which is common in containers.
-  const ofUser = `onceover-${hash(`${process.geteuid?.() ?? -1}/${flow}`)}-${n}`
-  return process.platform === "linux"
-    ? [`\0onceover-host-${hash(flow)}-${n}`, `\0${ofUser}`]
-    : [join(tmpdir(), `${ofUser}.sock`)]
+  return join(tmpdir(), `onceover-${hash(`${process.geteuid?.() ?? -1}/${flow}`)}-${n}.sock`)
 }
 
 const listen = (path: string): Effect.Effect<Server | "taken" | "impossible"> =>
@@ -66,30 +63,14 @@ const take = Effect.fnUntraced(function*(path: string): Effect.fn.Return<Server 
   return yield* listen(path)
 })
 
-const release = (servers: ReadonlyArray<Server>): void => servers.forEach((server) => server.close())
-
-/** Takes all of the paths, or none. */
-const takeAll = Effect.fnUntraced(function*(paths: ReadonlyArray<string>) {
-  const servers: Array<Server> = []
-  for (const path of paths) {
-    const taken = yield* take(path)
-    if (typeof taken === "string") {
-      release(servers)
-      return taken
-    }
-    servers.push(taken)
-  }
-  return servers
-})
-
 /** Holds an instance id until the scope closes. Falls back to a random id if no socket can be opened. */
 export const claimInstance = (flow: string, configured: string | null): Effect.Effect<string, never, Scope.Scope> =>
   Effect.gen(function*() {
     if (configured !== null) return configured
     for (let n = 0; n < MAX_PER_HOST; n++) {
       const held = yield* Effect.acquireRelease(
-        takeAll(listPaths(flow, n)),
-        (taken) => typeof taken === "string" ? Effect.void : Effect.sync(() => release(taken))
+        take(makePath(flow, n)),
+        (taken) => typeof taken === "string" ? Effect.void : Effect.sync(() => taken.close())
       )
       if (typeof held !== "string") return `${sanitize(hostname())}-${n}`
       if (held === "impossible") break

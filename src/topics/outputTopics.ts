@@ -4,7 +4,7 @@
  */
 import { Effect } from "effect"
 import type { CreationHooks } from "../kafka/admin/createTopics.ts"
-import { isUserCode, readCallSettings } from "../config/transforms.ts"
+import { isUserCode } from "../config/transforms.ts"
 import type { ResolvedFlow } from "../config/types.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
 import type { BrokerError, WireError } from "../kafka/wire/errors.ts"
@@ -128,11 +128,8 @@ export class OutputTopics {
 
   /** Builds a lane's dead-letter records. Null without a dead-letter topic. */
   deadLetterBuilder(lane: number, recordsAtStart: ControlRecords): ((letters: DeadLetters) => Output) | null {
-    const { flow: { deadLetter: settings, name, transforms }, topics } = this.#options
+    const { flow: { deadLetter: settings, name }, topics } = this.#options
     if (settings === null) return null
-    const needsPosition = transforms.map(readCallSettings).some((one) =>
-      !one.isDeterministic || one.maxRetries !== null
-    )
     return (letters) => {
       const { record: { partition }, sourceTopic: topic, sourceTopicId: fetchedId } = letters[0]
       const topicId = isTopicId(fetchedId) ? fetchedId : topics.find(topic)?.sourceId ?? ""
@@ -140,7 +137,6 @@ export class OutputTopics {
         ...settings,
         flow: name,
         lane,
-        needsPosition,
         sourceTopicId: topicId,
         generation: findReplay(recordsAtStart, { topic, topicId, partition })?.generation ?? 0,
         partitions: Math.max(1, topics.targets.partitionsOf(settings.topic))

@@ -15,14 +15,12 @@ export interface DeadLetterContext extends DeadLetterSettings {
   readonly sourceTopicId: string
   /** The number of the source partition's latest replay, or 0. */
   readonly generation: number
-  /** Adds Connect's position headers, which the `verify` of earlier releases needs if it cannot reproduce a failure. */
-  readonly needsPosition: boolean
   /** The dead-letter topic's partition count. */
   readonly partitions: number
 }
 
 const PREFIX = "__connect.errors."
-/** Earlier releases identify a record by this header and Connect's, and only if it is the last one. */
+/** Only read: earlier releases wrote it as the last header, after Connect's. */
 const TOPIC_ID = "__onceover.errors.topic.id"
 /** Identifies the source record. A recreated topic reuses offsets, and a replay mirrors them again. */
 const SOURCE = "__onceover.errors.source"
@@ -101,19 +99,13 @@ const buildPosition = (letter: DeadLetter, context: DeadLetterContext): Rec => (
   timestamp: BigInt(Math.floor(letter.atMs)),
   key: Buffer.from(`${letter.sourceTopic}-${letter.record.partition}@${letter.record.offset}`),
   value: Buffer.alloc(0),
-  headers: [
-    ...positionHeaders(letter, context),
-    sourceHeader(letter, context),
-    textHeader(TOPIC_ID, context.sourceTopicId)
-  ]
+  headers: [...positionHeaders(letter, context), sourceHeader(letter, context)]
 })
 
 const buildCopy = (letter: DeadLetter, context: DeadLetterContext): Rec => {
   const headers = [...letter.record.headers]
-  if (context.contextHeaders || context.needsPosition) headers.push(...positionHeaders(letter, context))
-  if (context.contextHeaders) headers.push(...messageHeaders(revealError(letter.error)))
+  if (context.contextHeaders) headers.push(...positionHeaders(letter, context), ...messageHeaders(revealError(letter.error)))
   headers.push(sourceHeader(letter, context))
-  if (context.needsPosition) headers.push(textHeader(TOPIC_ID, context.sourceTopicId))
   return { ...letter.record, offset: 0, headers }
 }
 

@@ -1,9 +1,6 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Exit, Scope } from "effect"
 import { spawn } from "node:child_process"
-import { createHash } from "node:crypto"
-import { once } from "node:events"
-import { createServer } from "node:net"
 import { claimInstance } from "../../../src/service/instanceId.ts"
 import { unique } from "../../kit/names.ts"
 import { projectRoot } from "../../kit/paths.ts"
@@ -70,18 +67,6 @@ describe("the instance in transactional ids", () => {
     const command = await otherProcess(flow)
     await Promise.all([service.kill(), command.kill()])
     assert.notStrictEqual(command.name, service.name)
-  })
-
-  it.runIf(process.platform === "linux")("differs from that of a process of 0.9.0, until that has ended", async () => {
-    const flow = unique("flow")
-    const id = createHash("sha256").update(`${process.geteuid?.()}/${flow}`).digest("hex").slice(0, 16)
-    const released = createServer().listen(`\0onceover-${id}-0`)
-    await once(released, "listening")
-    const beside = await otherProcess(flow)
-    released.close()
-    const after = await otherProcess(flow)
-    await Promise.all([beside.kill(), after.kill()])
-    assert.deepStrictEqual([beside.name.slice(-2), after.name.slice(-2)], ["-1", "-0"])
   })
 
   it("several that come after a killed one at the same moment have names of their own", async () => {

@@ -321,7 +321,7 @@ export const reportMissingLeader = ({ name }: ResolvedFlow, sinceMs: number): Fi
     `no leader of flow ${name} has reported since ${
       formatTime(sinceMs)
     }, so groups, topic configs and ACLs may no longer be synced`,
-    { remedies: [{ text: "Check the logs of the flow's processes, and upgrade any that runs 0.3.0 or earlier" }] }
+    { remedies: [{ text: "Check the logs of the flow's processes" }] }
   )
 
 export const reportUnprotected = (file: string, flow: ResolvedFlow): Finding => {

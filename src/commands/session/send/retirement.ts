@@ -8,7 +8,6 @@ import { deleteGroup } from "../../../kafka/admin/groups.ts"
 import { findTopic } from "../../../kafka/admin/internalTopic.ts"
 import { findGroup, hasActiveMembers } from "../../../kafka/group/groupType.ts"
 import type { Cluster } from "../../../kafka/wire/cluster.ts"
-import { orIfDenied } from "../../../kafka/wire/denied.ts"
 import { retireTransactionalIds } from "../../../txn/ledger/knownTransactions.ts"
 import { ledgerTopicName } from "../../../txn/ledger/ledgerTopic.ts"
 import type { TargetClusters } from "../../../flow/connect.ts"
@@ -90,12 +89,12 @@ const planSource = Effect.fnUntraced(function*({ config, controlLog, flow, targe
 })
 
 /** The control topic is last, because it holds the pause that keeps a failed-over flow from running again. */
+const listInternalTopics = (flow: string): ReadonlyArray<string> =>
+  [historyTopicName, offsetsTopicName, ledgerTopicName, controlTopicName].map((nameOf) => nameOf(flow))
+
 const planTarget = Effect.fnUntraced(function*({ targetAdmin: cluster }: TargetClusters, flow: string) {
   const deletions = [...yield* planGroup(cluster, leaderGroupId(flow))]
-  // The grants of releases up to 0.3.0 do not cover the history topic, and a flow with those grants has none.
-  const history = yield* orIfDenied(findTopic(cluster, historyTopicName(flow)), undefined)
-  const optional = history === undefined ? [] : [history.name]
-  for (const name of [...optional, offsetsTopicName(flow), ledgerTopicName(flow), controlTopicName(flow)]) {
+  for (const name of listInternalTopics(flow)) {
     const topic = yield* findTopic(cluster, name)
     if (topic === undefined) continue
     const run = Effect.flatMap(
@@ -112,9 +111,7 @@ export const planSourceRetirement = Effect.fnUntraced(
   function*(config: ResolvedConfig, flow: ResolvedFlow, outage: Error) {
     const source = yield* (yield* OpenCluster)(flow.source, sourceSettings(config, flow))
     if (yield* hasActiveMembers(source, flow.groupId)) return yield* stillRunning(`group ${flow.groupId} has members`)
-    const topics = [historyTopicName, offsetsTopicName, ledgerTopicName, controlTopicName].map((name) =>
-      name(flow.name)
-    )
+    const topics = listInternalTopics(flow.name)
     const left = `group ${leaderGroupId(flow.name)} and topics ${topics.join(", ")} on "${flow.target}" are left`
     return { deletions: yield* planGroup(source, flow.groupId), problems: [describeLeft(left, flow.target, outage)] }
   }

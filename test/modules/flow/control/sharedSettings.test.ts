@@ -55,7 +55,7 @@ const RELEASED_DEFAULTS = {
   "offset.map.enabled": "true",
   "sync.group.offsets.enabled": "true",
   "groups": ".*",
-  "groups.exclude": "__.*, connect-.*, console-consumer-.*, onceover-.*"
+  "groups.exclude": "__.*, console-consumer-.*, onceover-.*"
 }
 
 describe("the shared settings", () => {

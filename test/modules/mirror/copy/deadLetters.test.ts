@@ -22,7 +22,6 @@ const CONTEXT: DeadLetterContext = {
   lane: 2,
   sourceTopicId: "id",
   generation: 1,
-  needsPosition: false,
   partitions: 3
 }
 const ORIGIN = { flow: "flow", topic: "orders", topicId: "id", partition: 4, offset: 9, generation: 1 }
@@ -59,8 +58,7 @@ describe("a dead-letter record", () => {
     [
       { settings: {}, key: "k9", headers: [{ n: "9" }, SOURCE] },
       { settings: { contextHeaders: true }, key: "k9", headers: [{ n: "9" }, POSITION, MESSAGE, SOURCE] },
-      { settings: { needsPosition: true }, key: "k9", headers: [{ n: "9" }, POSITION, SOURCE, TOPIC_ID] },
-      { settings: { content: "position" }, key: "orders-4@9", headers: [POSITION, SOURCE, TOPIC_ID] }
+      { settings: { content: "position" }, key: "orders-4@9", headers: [POSITION, SOURCE] }
     ] as const
   )("has the key and headers of $settings", ({ headers, key, settings }) => {
     const output = encodeDeadLetters([makeLetter()], { ...CONTEXT, ...settings })
