@@ -68,7 +68,7 @@ const readPeers = (parts: ProcessReportParts, monotonicMs: number): FlowPeers =>
     const report = id === null ? undefined : ProcessReportRecord.get(records, [id])
     return report === undefined ? [] : [{ ...report, instance: instance ?? "unknown" }]
   })
-  const hasReportingLeader = !leadership.leads() && others.length > 0 && others.every(({ hasReports }) => hasReports)
+  const hasReportingLeader = !leadership.leads() && others.length > 0 && others.every(({ protocol }) => protocol >= 1)
   const groups = reports.find((one) => one.groups)?.groups ?? { listed: [], behindBelow: NOTABLE_REREADS }
   const isComplete = readStoredVerdict(records).findHeartbeat()?.hasUnreportedGroups !== true
   return {

@@ -219,7 +219,7 @@ export class StepAside {
   get #returnIfDue(): Effect.Effect<void> {
     return Effect.gen({ self: this }, function*() {
       const { election } = this.#options
-      // A process of an earlier release announces nothing, and is taken to work.
+      // A member that announces nothing is taken to work.
       const isAsWellOff = ({ reach }: FlowProcess): boolean =>
         reach === null || (!reach.isAside && reach.unreached.length <= this.#own.unreached.length)
       if (!election.isOutOfTouch() && !this.#others.some(isAsWellOff)) {

@@ -60,7 +60,7 @@ export const FLOW_FINDINGS = {
     ...STATE,
     severity: "note",
     about:
-      "`promote` could not make sure that every process of the flow has stopped: the flow runs without transactions, a process did not confirm, or an older release runs it. Stop any process that is frozen, cut off or older before you start the clients."
+      "`promote` could not make sure that every process of the flow has stopped: the flow runs without transactions, or a process did not confirm. Stop any process that is frozen or cut off before you start the clients."
   },
   "drain-incomplete": {
     ...STATE,

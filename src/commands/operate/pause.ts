@@ -139,7 +139,6 @@ const planPause = Effect.fnUntraced(function*(
     command === "pause"
       ? Effect.succeed(NO_CUTS)
       : planResumeCuts(session, records, { isSelected, named: own ?? [], passOver })
-  yield* sender.assertSupported
   let cuts: ResumeCuts = yield* planCuts(sender.records)
   let promoted: ReadonlyArray<string> = []
   // Commands take consecutive versions. This one gets the next version unless another command is stored first.

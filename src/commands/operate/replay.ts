@@ -190,7 +190,6 @@ const planReplay = Effect.fnUntraced(function*(config: ResolvedConfig, found: To
   const { partition: only, topic, yes } = request
   if (only !== null) yield* assertPartition(mirrored, only)
   const records: ControlRecords = new Map(sender.records)
-  yield* sender.assertSupported
   if (!readHistory(records).source(mirrored).wasSeen) {
     return yield* refuse(`the flow has not mirrored ${topic} yet. topic.start sets where it begins`)
   }

@@ -68,7 +68,6 @@ const planSkip = Effect.fnUntraced(function*(found: TopicInFlow, request: SkipRe
   if (refusal !== undefined) return yield* refuse(refusal)
   const at = { topic, topicId, partition }
   const isRepeated = contains(readCommands(sender.records).skippedIn(at), offset)
-  yield* sender.assertSupported
   const replay = findReplay(sender.records, at)
   const willBeReplayed = replay?.start === null && offset >= replay.from
   const awaitsRepair = contains(rangeSet(readRedelivered(sender.records)(at)), offset)

@@ -16,9 +16,8 @@ import { validateMovingGroups } from "../session/send/groups.ts"
 import { retranslate } from "./retranslate.ts"
 import { listStoredTopics } from "../../flow/state/identities.ts"
 
-/** Every running process must follow commands, and no target partition may have padding. */
-export const checkTarget: Stage = Effect.fnUntraced(function*({ flow, session, sender }, { topics }) {
-  yield* sender.assertSupported
+/** No target partition may have padding. */
+export const checkTarget: Stage = Effect.fnUntraced(function*({ flow, session }, { topics }) {
   const { padded } = yield* readUnequal(session.reader, topics)
   return { findings: findUnequalOffsets({ flow, unequal: { padded, warnings: [] } }) }
 })

@@ -53,8 +53,7 @@ export const moveToOriginals: Stage = Effect.fnUntraced(function*({ atStart, flo
 })
 
 /** Takes the place of `promoteUnchecked` in a dry run, which has no process confirm anything. */
-export const listOpenTransactions: Stage<never, "processes"> = Effect.fnUntraced(function*({ sender, session }) {
-  yield* sender.assertSupported
+export const listOpenTransactions: Stage<never, "processes"> = Effect.fnUntraced(function*({ session }) {
   const { findings, open } = yield* listProducers(session.flow, session.target)
   return { findings, endedTransactions: open, processes: [] }
 })

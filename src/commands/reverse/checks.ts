@@ -4,7 +4,7 @@ import { Effect } from "effect"
 import { whyIrreversible } from "../../config/reverseFlow.ts"
 import { makeCommand } from "../../flow/findings/commandText.ts"
 import { findReplay } from "../../flow/state/replays.ts"
-import { CommandError, nameProcesses } from "../../flow/commands/sender.ts"
+import { CommandError } from "../../flow/commands/sender.ts"
 import { findActiveProducers, QUIET_PERIOD, readSourceEnds } from "../../checks/failover/sourceEnds.ts"
 import { countStranded, findCompacted } from "../../checks/failover/stranded.ts"
 import { aboutFlow, aboutTopic, type Finding, makeFinding } from "../../flow/findings/finding.ts"
@@ -20,7 +20,6 @@ import { judgeStranded } from "./strandedFindings.ts"
 import { listStoppedReaders, listStrandedReaders } from "./strandedReaders.ts"
 import { findUnmovedClients } from "./unmovedClients.ts"
 import { controlTopicName } from "../../flow/control/controlLog.ts"
-import { historyTopicName } from "../../offsets/historyTopic.ts"
 import { offsetsTopicName } from "../../offsets/offsetsTopic.ts"
 import { describeMissingAcl, type MissingAcl } from "../../sync/acls/missingAcls.ts"
 import { ledgerTopicName } from "../../txn/ledger/ledgerTopic.ts"
@@ -42,9 +41,6 @@ const isRequired = (
   return ["READ", "WRITE", "CREATE"].includes(operation) && names.some((name) => used.has(name))
 }
 
-/** The grants of releases up to 0.3.0 lack the history topic, and must still suffice. The flow reports it if it needs the topic. */
-const isOptional = (flow: string, { names }: MissingAcl): boolean => names.includes(historyTopicName(flow))
-
 /** Pure. */
 export const judgeOppositeFlow = (
   file: string,
@@ -57,7 +53,7 @@ export const judgeOppositeFlow = (
   }]
   return [
     ...problems.map((problem) => makeFinding("reverse-flow-blocked", aboutFlow(name), `flow ${name}: ${problem}`)),
-    ...rights.filter((acl) => !isOptional(name, acl) && !problems.includes(describeMissingAcl(acl))).map((acl) =>
+    ...rights.filter((acl) => !problems.includes(describeMissingAcl(acl))).map((acl) =>
       makeFinding(
         isRequired(name, topics, acl) ? "reverse-flow-blocked" : "reverse-flow-limited",
         aboutFlow(name),
@@ -80,19 +76,12 @@ const checkOppositeFlow = ({ config, opposite }: Reversal, topics: ReadonlyArray
       })
   )
 
-const checkFlow = Effect.fnUntraced(function*({ flow, sender }: Reversal) {
-  yield* sender.assertSupported
-  const older = (yield* sender.processes)?.filter(({ hasStates }) => !hasStates) ?? []
-  if (older.length > 0) {
-    return yield* new CommandError({
-      what: `an older release runs this flow (${nameProcesses(older)}). Upgrade or stop it`
-    })
-  }
+const checkFlow = ({ flow }: Reversal): ReadonlyArray<Finding> => {
   const why = whyIrreversible(flow.reverses ?? flow)
   if (why === null) return []
   const message = `flow ${flow.name} cannot be reversed, because ${why}`
   return [makeFinding("reverse-flow-blocked", aboutFlow(flow.name), message, { remedies: [SECOND_FLOW] })]
-})
+}
 
 export const findWaitingReplays = (
   { continued, inventory: { file, flow, records } }: ReversalPlan
@@ -190,7 +179,7 @@ export const compareClusters: ReversalStage = Effect.fnUntraced(function*(revers
 /** Reads no records. */
 export const checkReversible: ReversalStage = Effect.fnUntraced(function*(reversal) {
   const { onStep, plan } = reversal
-  const ofFlow = yield* checkFlow(reversal)
+  const ofFlow = checkFlow(reversal)
   if (ofFlow.length > 0) return { findings: ofFlow }
   onStep("checking the topics")
   const opening = [...listOpening(plan), ...plan.adopted]

@@ -1,7 +1,7 @@
 /**
  * The operator's side of a command. It needs only the target, and no running process.
  *
- * 1. List the flow's processes: the members of the leader election group. Refuse if one would ignore commands.
+ * 1. List the flow's processes: the members of the leader election group. Refuse if one has no id to confirm under.
  * 2. Order the command's records (flow/control/orderedRecords.ts), unless they cannot conflict with another command's.
  * 3. Write them as plain records, followed by a PendingCommandRecord.
  * 4. Wait until every member has written its ConfirmationRecord (follower.ts), or has left the group. A member that has stepped
@@ -65,6 +65,15 @@ const assertUsable = (controlLog: ControlLog): Effect.Effect<void, CommandError>
     return what === null ? Effect.void : Effect.fail(new CommandError({ what }))
   })
 
+const assertIdentified = (flow: string, processes: ReadonlyArray<FlowProcess>): Effect.Effect<void, CommandError> => {
+  const who = nameProcesses(processes.filter(({ id }) => id === null))
+  return who === "" ? Effect.void : Effect.fail(refuse(
+    `a process of flow ${flow} (${who}) announces no id, so it cannot confirm a command. That happens after the target has rejected the record of group ${
+      leaderGroupId(flow)
+    } as too large. Run the flow in fewer processes, restart them, and run the command again`
+  ))
+}
+
 /** Proposes the planned records until they win, or the plan is empty. */
 export const orderRecords = Effect.fnUntraced(function*<E, LogError>(
   { read, write }: {
@@ -93,21 +102,10 @@ export const openSender = Effect.fnUntraced(function*(
   const read = Effect.tap(controlLog.read, () => assertUsable(controlLog))
   const processes = listProcesses(clusters.target, flow)
 
-  const listSupported = (outcome: string) =>
-    Effect.tap(processes, (found) => {
-      const older = found?.filter(({ id }) => id === null) ?? []
-      if (older.length === 0) return Effect.void
-      const who = nameProcesses(older)
-      const what =
-        `${outcome}: an older release of onceover, which ignores commands, runs flow ${flow} (${who}). Upgrade or stop it, and run the command again`
-      return Effect.fail(new CommandError({ what }))
-    })
-  const assertSupported = Effect.asVoid(listSupported("nothing was changed"))
-
   const awaitConfirmations = Effect.fnUntraced(function*(id: string) {
     const deadline = (yield* nowMs) + CONFIRM_TIMEOUT_MS
     const check = Effect.gen(function*() {
-      const running = yield* listSupported("the command is stored, but not in effect")
+      const running = yield* processes
       if (running === null) {
         yield* Effect.sleep(UNCONFIRMED_WAIT_MS)
         const warning =
@@ -136,10 +134,9 @@ export const openSender = Effect.fnUntraced(function*(
   const write = (records: ReadonlyArray<ControlRecord>) =>
     Effect.andThen(controlLog.write(records), assertUsable(controlLog))
 
-  const order = <E>(plan: PlanCommand<E>) => Effect.andThen(assertSupported, orderRecords({ read, write }, plan))
+  const order = <E>(plan: PlanCommand<E>) => orderRecords({ read, write }, plan)
 
   const send = Effect.fnUntraced(function*(records: ReadonlyArray<ControlRecord>) {
-    yield* assertSupported
     const id = yield* makeRandomId
     const atMs = yield* Clock.currentTimeMillis
     yield* write([...records, planConfirmationRequest(id, atMs)])
@@ -149,6 +146,7 @@ export const openSender = Effect.fnUntraced(function*(
   })
 
   yield* read
+  yield* assertIdentified(flow, (yield* processes) ?? [])
   return {
     /** The flow's control records, as last read. */
     get records() {
@@ -157,8 +155,6 @@ export const openSender = Effect.fnUntraced(function*(
     read,
     /** The flow's running processes; null if an ACL denies describing their group. */
     processes,
-    /** Fails if a running process would ignore commands. */
-    assertSupported,
     /** Stores the planned records unless another command comes first, and then plans again. Pass the result to `send`. */
     order,
     /** Writes records that no process has to confirm. */

@@ -24,6 +24,13 @@ import { orIfDenied } from "../../kafka/wire/denied.ts"
 import type { ProcessAddress } from "../status/peers.ts"
 import type { ProblemOwner } from "../status/problems.ts"
 
+/**
+ * Raise this when a process or a command must know what another process does. The release before protocol 1 announces no number.
+ *
+ * 1. The process announces its address, and reports its problems and groups (service/processReports.ts).
+ */
+const PROTOCOL = 1
+
 const AnnouncedReach = Schema.Struct({
   instance: Schema.String,
   unreached: Schema.Array(Schema.Struct({
@@ -44,16 +51,9 @@ const ProcessSettings = Schema.Struct({
   /** Host name and configuration file. */
   who: Schema.String,
   settings: Schema.Record(Schema.String, Schema.String),
-  /**
-   * The id under which a single process confirms commands. Older onceover releases, which have no operator commands,
-   * send none.
-   */
+  /** The id under which a single process confirms commands. */
   id: Schema.optionalKey(Schema.String),
-  /** The process knows the state "promoted". Earlier releases take it for "paused". */
-  hasStates: Schema.optionalKey(Schema.Boolean),
-  /** The process allows for the copies of `replay --dead-letters` when it translates an offset. */
-  knowsLateCopies: Schema.optionalKey(Schema.Boolean),
-  /** Where the process is. One that sends this also reports its problems (service/processReports.ts). */
+  protocol: Schema.optionalKey(Schema.Number),
   address: Schema.optionalKey(Schema.Struct({ host: Schema.String, url: Schema.NullOr(Schema.String) })),
   /** Decoded by itself, so that a later release's form of it does not hide the rest. */
   reach: Schema.optionalKey(Schema.Unknown)
@@ -146,14 +146,7 @@ export const makeSettingsExchange = (options: ProcessReportOptions): MemberExcha
     get metadata() {
       if (processId === undefined) return encode(own)
       const reach = options.readReach?.()
-      return encode({
-        ...own,
-        id: processId,
-        hasStates: true,
-        knowsLateCopies: true,
-        address: locateSelf(state),
-        reach
-      })
+      return encode({ ...own, id: processId, protocol: PROTOCOL, address: locateSelf(state), reach })
     },
     combine: (all) => {
       const variants = groupBySettings(all)
@@ -176,16 +169,16 @@ const describeLeaderGroup = (target: Cluster, flow: string) =>
 const retryOnCoordinator = <A>(target: Cluster, flow: string, request: Effect.Effect<A, WireError>) =>
   target.retrying(request, { destination: { kind: "group", key: leaderGroupId(flow) } })
 
+/** A member announces nothing once the coordinator has rejected the group's record as too large (leader.ts). */
 export interface FlowProcess {
   /** Host name and configuration file. */
   readonly who: string
-  /** The id under which the process confirms operator commands; null if it does not support them. */
+  /** The id under which the process confirms operator commands. Null if it announces nothing. */
   readonly id: string | null
-  readonly hasStates: boolean
-  readonly knowsLateCopies: boolean
-  readonly hasReports: boolean
+  /** Its `PROTOCOL`, or 0 if it announces none. */
+  readonly protocol: number
   readonly address: ProcessAddress
-  /** Null for a process of an earlier release. */
+  /** Null if it announces nothing. */
   readonly reach: AnnouncedReach | null
 }
 
@@ -213,9 +206,7 @@ export const listProcesses = (
       return {
         who: member?.who ?? clientHost,
         id: member?.id ?? null,
-        hasStates: member?.hasStates ?? false,
-        knowsLateCopies: member?.knowsLateCopies ?? false,
-        hasReports: member?.address !== undefined,
+        protocol: member?.protocol ?? 0,
         address: { instance: reach?.instance ?? null, host: clientHost, url: null, ...member?.address },
         reach
       }

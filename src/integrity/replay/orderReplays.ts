@@ -10,7 +10,6 @@ import { offsetModeOf } from "../../config/offsetMode.ts"
 import { readCommands } from "../../flow/state/flowCommands.ts"
 import { findReplay, selectRequests } from "../../flow/state/replays.ts"
 import { orderRecords } from "../../flow/commands/sender.ts"
-import { listProcesses } from "../../flow/control/otherProcesses.ts"
 import type { ControlRecord, ControlRecords } from "../../flow/control/recordKind.ts"
 import { listHighWatermarks, listStartOffsets } from "../../kafka/admin/listOffsets.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
@@ -44,11 +43,9 @@ const refuseIf = (what: string | null): Effect.Effect<void, ReplayRefused> =>
   what === null ? Effect.void : Effect.fail(new ReplayRefused({ what }))
 
 const assertReplayable = Effect.fnUntraced(function*(connected: OrderingFlow) {
-  const { clusters, flow } = connected
+  const { flow } = connected
   yield* refuseIf(offsetModeOf(flow).resumesFromTarget ? "with offsets: equal, a record has only one offset" : null)
   yield* refuseIf(yield* describeSharedGroup(connected))
-  const hasOlder = (yield* listProcesses(clusters.target, flow.name))?.some(({ id }) => id === null) === true
-  yield* refuseIf(hasOlder ? "an older release of onceover, which ignores replays, runs the flow too" : null)
 })
 
 /** Plans the requests for the orders that no replay fulfills yet. */

@@ -114,18 +114,13 @@ describe("the plan of a reversal", () => {
 })
 
 describe("a missing ACL of the opposite direction", () => {
-  it("on the history topic is no finding, so that the grants of earlier releases suffice", () => {
-    const acl = { feature: "a task", principal: "User:mirror", cluster: "east", operation: "WRITE" }
-    const rights = [{ ...acl, resource: "TOPIC" as const, names: ["__onceover_history_back"] }]
-    assert.isEmpty(judgeOppositeFlow("/onceover.yaml", { name: "back", problems: [], rights }, ["orders"]))
-  })
-
   it.each(
     [
       ["WRITE", "TOPIC", "orders", "reverse-flow-blocked"],
       ["CREATE", "TOPIC", "__onceover_ledger_back", "reverse-flow-blocked"],
       ["WRITE", "TRANSACTIONAL_ID", "onceover.*", "reverse-flow-blocked"],
       ["ALTER_CONFIGS", "TOPIC", "orders", "reverse-flow-limited"],
+      ["WRITE", "TOPIC", "__onceover_history_back", "reverse-flow-limited"],
       ["READ", "GROUP", "app", "reverse-flow-limited"]
     ] as const
   )("%s on %s %s is %s", (operation, resource, name, code) => {

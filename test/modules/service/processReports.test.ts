@@ -11,7 +11,7 @@ import { itVirtual } from "../../kit/virtualTime.ts"
 import { watchFlowState } from "../flow/status/flowStates.ts"
 import { WELL } from "./summary/outages.ts"
 
-const toMember = (id: string) => ({ id, hasReports: true, address: { instance: id, host: id, url: null } })
+const toMember = (id: string) => ({ id, protocol: 1, address: { instance: id, host: id, url: null } })
 
 /** Only the process "a" leads. Its group "app" would read 50,000 records again. */
 const startProcess = Effect.fnUntraced(function*(id: "a" | "b", records = new Map<string, string>()) {

@@ -43,7 +43,7 @@ const makeWorld = Effect.gen(function*() {
       assert.isAtMost(leaders.filter((leads) => leads()).length, 1)
     }
   })
-  const start = Effect.fnUntraced(function*(instance: string, isReleased = false) {
+  const start = Effect.fnUntraced(function*(instance: string, isSilent = false) {
     const scope = yield* Scope.fork(yield* Effect.scope)
     const cluster = yield* Scope.provide(west.cluster(instance), scope)
     const [source, target] = [new Route(), new Route()]
@@ -53,7 +53,7 @@ const makeWorld = Effect.gen(function*() {
     const exchange = {
       get metadata() {
         const own = { who: instance, settings: {}, id: instance }
-        return Buffer.from(JSON.stringify(isReleased ? own : { ...own, reach: announced }))
+        return Buffer.from(JSON.stringify(isSilent ? own : { ...own, reach: announced }))
       },
       combine: () => Buffer.alloc(0),
       onAssignment: () => Effect.void
@@ -72,7 +72,7 @@ const makeWorld = Effect.gen(function*() {
       onAnnouncement: (next) => void (announced = next),
       onChange: (next) => void (reach = next)
     }, { ...clock, monotonicTimeNanosUnsafe })
-    if (!isReleased) yield* Effect.forkIn(stepAside.run, scope)
+    if (!isSilent) yield* Effect.forkIn(stepAside.run, scope)
     leaders.push(election.leads)
     yield* pass(3_000)
     return {
@@ -160,11 +160,11 @@ describe("a process that cannot reach a broker", () => {
       assert.deepStrictEqual(describeAll(), ["leads", "works"])
     }))
 
-  itVirtual("keeps its duties beside an earlier release, and causes no rebalance", () =>
+  itVirtual("keeps its duties beside a member that announces no reach, and causes no rebalance", () =>
     Effect.gen(function*() {
       const { generation, pass, start } = yield* makeWorld
       const a = yield* start("a")
-      yield* start("old", true)
+      yield* start("silent", true)
       const before = generation()
       a.source.set("east:1")
       yield* pass(10_000)
@@ -244,11 +244,11 @@ describe("a process that has stepped aside", () => {
 
   for (const isAlone of [true, false]) {
     itVirtual(
-      `announces its return ${isAlone ? "when it is alone" : "beside an earlier release"}`,
+      `announces its return ${isAlone ? "when it is alone" : "beside a member that announces no reach"}`,
       () =>
         Effect.gen(function*() {
           const { a, b, pass, start } = yield* startTwo
-          if (!isAlone) yield* start("old", true)
+          if (!isAlone) yield* start("silent", true)
           a.target.set("west:1")
           yield* pass(8_000)
           assert.strictEqual(a.describe(), "aside")

@@ -12,7 +12,7 @@ import { offsetsTopicName } from "../../../offsets/offsetsTopic.ts"
 import { makeCommand, makeFullReplay } from "../../../flow/findings/commandText.ts"
 import { readCommands } from "../../../flow/state/flowCommands.ts"
 import { findLastGeneration, findReplay } from "../../../flow/state/replays.ts"
-import { CommandError, nameProcesses, refuse } from "../../../flow/commands/sender.ts"
+import { CommandError, refuse } from "../../../flow/commands/sender.ts"
 import type { ControlRecords } from "../../../flow/control/recordKind.ts"
 import type { Advice } from "../../../flow/findings/finding.ts"
 import { makeAdvisedError } from "../../../flow/findings/remedy.ts"
@@ -102,15 +102,6 @@ export const assertReplayable = Effect.fnUntraced(function*(replay: DeadLetterRe
   const { clusters: { source, sourceId, target }, flow, mirrored, records } = replay
   const ofState = findStateObstacle(replay, records)
   if (ofState !== null) return yield* refuseWith(ofState)
-  const older = (yield* replay.sender.processes)?.filter(({ knowsLateCopies }) => !knowsLateCopies) ?? []
-  if (older.length > 0) {
-    return yield* refuseWith({
-      message: `an older release runs this flow (${
-        nameProcesses(older)
-      }), and would take the late copies to be in order`,
-      remedies: [{ text: "Upgrade or stop it, and run this command again" }]
-    })
-  }
   const refuseBecause = (message: string) => refuseWith(offerFullReplay(replay, message))
 
   const reading = flow.deliveryGuarantee === "exactly-once" ? yield* readFlowLedger(target, flow.name) : NO_LEDGER

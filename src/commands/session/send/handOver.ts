@@ -10,9 +10,9 @@
 import { Effect } from "effect"
 import { type Cut, listCuts, planCut } from "../../../flow/state/cuts.ts"
 import { planStates } from "../../../flow/state/flowCommands.ts"
-import { CommandError, type CommandSender, nameProcesses } from "../../../flow/commands/sender.ts"
+import { CommandError, type CommandSender } from "../../../flow/commands/sender.ts"
 import type { ControlRecords } from "../../../flow/control/recordKind.ts"
-import { aboutFlow, type Finding, makeFinding } from "../../../flow/findings/finding.ts"
+import { aboutFlow, makeFinding } from "../../../flow/findings/finding.ts"
 import { storeOwnTopics } from "../../../topics/ownTopics.ts"
 import { makeFileFilter } from "../../../topics/naming.ts"
 import { ledgerViewOf } from "../../../txn/ledger/positions.ts"
@@ -151,17 +151,6 @@ const storeCuts = Effect.fnUntraced(
   }
 )
 
-const findOlderProcesses = ({ flow, sender }: SendContext) =>
-  Effect.map(sender.processes, (processes): ReadonlyArray<Finding> => {
-    const older = processes?.filter(({ hasStates }) => !hasStates) ?? []
-    if (older.length === 0) return []
-    const who = nameProcesses(older)
-    const message =
-      `an older release runs this flow (${who}). It still moves groups on the target, past the new records`
-    const remedies = [{ text: "Stop or upgrade it before you start the clients" }]
-    return [makeFinding("not-fenced", aboutFlow(flow.name), message, { remedies })]
-  })
-
 /** `processes`: those that are running. */
 export const handOver = Effect.fnUntraced(function*(run: SendContext, options: HandOverOptions) {
   const { findings: unconfirmed, processes, versions } = yield* storeStates(run, options)
@@ -170,6 +159,5 @@ export const handOver = Effect.fnUntraced(function*(run: SendContext, options: H
   const targets = listStoredTopics(run.flow, run.sender.records)
     .flatMap(({ source, target }) => versions.has(source) ? target ?? [] : [])
   const ofHistories = yield* prepareHistories(run.reader.target, run.flow, targets)
-  const findings = [...unconfirmed, ...unfenced, ...ofHistories, ...yield* findOlderProcesses(run)]
-  return { processes, endedTransactions, findings }
+  return { processes, endedTransactions, findings: [...unconfirmed, ...unfenced, ...ofHistories] }
 })

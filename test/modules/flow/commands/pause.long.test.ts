@@ -62,7 +62,7 @@ describe.concurrent("pause and resume", () => {
       yield* mirrored(world, "a", 1)
     }))
 
-  it.live("refuse an unknown topic, and a flow that an older release runs", () =>
+  it.live("refuse an unknown topic, and a flow with a process that announces no id", () =>
     Effect.gen(function*() {
       const world = yield* makeFlowWorld()
       world.east.createTopic("a", { partitions: 1 })
@@ -70,14 +70,9 @@ describe.concurrent("pause and resume", () => {
 
       const config = yield* world.config({})
       const { target } = yield* connectTarget(config, config.flows[0]!)
-      const metadata = Buffer.from(JSON.stringify({ who: "old-host, /etc/mirror.yaml", settings: {} }))
-      const exchange = { metadata, combine: () => Buffer.alloc(0), onAssignment: () => Effect.void }
-      const older = yield* makeLeadership({ cluster: target, flow: "flow", log: () => {}, exchange })
-      yield* world.until("the older process has joined", older.leads)
-      assert.match(
-        (yield* Effect.flip(command(world, "pause"))).message,
-        /older release .*old-host, \/etc\/mirror.yaml/
-      )
+      const silent = yield* makeLeadership({ cluster: target, flow: "flow", log: () => {} })
+      yield* world.until("the process has joined", silent.leads)
+      assert.match((yield* Effect.flip(command(world, "pause"))).message, /announces no id.* as too large/)
       assert.isFalse(world.west.state.topics.has("__onceover_control_flow"))
     }))
 })

@@ -5,7 +5,6 @@ import { deleteTopic } from "../../../../src/kafka/admin/deleteTopic.ts"
 import { parseCommandLine } from "../../../../src/cli/commandLine.ts"
 import { offsetsOf } from "../../../../src/index.ts"
 import { connectTarget } from "../../../../src/flow/connect.ts"
-import { makeLeadership } from "../../../../src/flow/control/leader.ts"
 import { ReplayRecord } from "../../../../src/flow/state/commandRecords.ts"
 import { isOperateOk, operateLine, renderOperate } from "../../commands/operate.ts"
 import { verifyService } from "../../../../src/commands/verify/verify.ts"
@@ -459,7 +458,7 @@ describe("replay", () => {
       assert.strictEqual(values(world), "01230123")
     }))
 
-  itVirtual("refuses what it cannot do, and a flow that an older release runs", () =>
+  itVirtual("refuses what it cannot do", () =>
     Effect.gen(function*() {
       const world = yield* makeMirrored({})
       world.east.createTopic("new", { partitions: 1 })
@@ -471,14 +470,6 @@ describe("replay", () => {
       assert.include(yield* refusal("--topic", "a", "--from", "2999-01-01"), "nothing to replay")
       assert.include(yield* refusal("--topic", "a", "--from", "5"), "past the end offset of a, 4")
       assert.include(yield* refusal("--topic", "a", "--from", "0", "--generation", "3"), "the next replay of a is 1")
-
-      const config = yield* world.config({})
-      const { target } = yield* connectTarget(config, config.flows[0]!)
-      const metadata = Buffer.from(JSON.stringify({ who: "old-host", settings: {} }))
-      const exchange = { metadata, combine: () => Buffer.alloc(0), onAssignment: () => Effect.void }
-      const older = yield* makeLeadership({ cluster: target, flow: "flow", log: () => {}, exchange })
-      yield* world.until("the older process has joined", older.leads)
-      assert.match(yield* refusal("--topic", "a", "--from", "0"), /older release .*old-host/)
       assert.notInclude(world.values("__onceover_control_flow").join(), "generation")
     }))
 })

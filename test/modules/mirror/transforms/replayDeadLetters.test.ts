@@ -9,8 +9,6 @@ import * as library from "../../../../src/index.ts"
 import { endTxn } from "../../../../src/kafka/wire/messages/endTxn.ts"
 import { produce } from "../../../../src/kafka/wire/messages/produce.ts"
 import type { RequestOf } from "../../../../src/kafka/wire/protocol/schema.ts"
-import { connectTarget } from "../../../../src/flow/connect.ts"
-import { makeLeadership } from "../../../../src/flow/control/leader.ts"
 import { ledgerTopicName } from "../../../../src/txn/ledger/ledgerTopic.ts"
 import { controlTopicName } from "../../../../src/flow/control/controlLog.ts"
 import { offsetsTopicName } from "../../../../src/offsets/offsetsTopic.ts"
@@ -252,14 +250,6 @@ describe("replay --dead-letters", () => {
         cluster.configure("topic", topic, { "cleanup.policy": "delete" })
       }
       const config = yield* world.config({})
-      yield* Effect.scoped(Effect.gen(function*() {
-        const { target } = yield* connectTarget(config, config.flows[0]!)
-        const metadata = Buffer.from(JSON.stringify({ who: "old-host", settings: {}, id: "1", hasStates: true }))
-        const exchange = { metadata, combine: () => Buffer.alloc(0), onAssignment: () => Effect.void }
-        const older = yield* makeLeadership({ cluster: target, flow: "flow", log: () => {}, exchange })
-        yield* world.until("the older process has joined", older.leads)
-        yield* assertRefused(/an older release runs this flow \(old-host\)/)
-      }))
       yield* operate(config, { command: "pause", flow: null, topics: null })
       yield* assertRefused(/orders is paused.*onceover resume/s)
       yield* library.promote(config, { force: true })
