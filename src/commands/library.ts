@@ -49,7 +49,10 @@ const CheckSchema = Schema.Struct({
 })
 
 /** Does what `onceover check` does, and returns its `--json` report. Check the report's `ok`. */
-export const checkService = (config: ResolvedConfig, options: CheckOptions = {}): Effect.Effect<CheckReport, CommandError> =>
+export const checkService = (
+  config: ResolvedConfig,
+  options: CheckOptions = {}
+): Effect.Effect<CheckReport, CommandError> =>
   decodeOptions("checkService", CheckSchema, options).pipe(
     Effect.flatMap((given) => checkFlows(withRemedyPath(config), given)),
     inSpan("checkService")

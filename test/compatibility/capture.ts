@@ -1,6 +1,7 @@
 /**
  * Records what a release stores and prints. Copy this folder into a checkout of the release, run
- * `node test/compatibility/capture.ts VERSION` there, and copy the new folder back. Never capture a release again with later code.
+ * `node test/compatibility/capture.ts VERSION` there, and copy the new folder and surface.txt back.
+ * Never capture a release again with later code.
  */
 import { Effect } from "effect"
 import { globSync, mkdirSync, readFileSync, writeFileSync } from "node:fs"
@@ -37,8 +38,5 @@ for (const [name, history] of Object.entries(HISTORIES)) {
   writeFileSync(join(folder, `${name}.json`), `${JSON.stringify(captured, null, 1)}\n`)
 }
 
-const earlier = globSync(join(import.meta.dirname, "*/surface.txt")).flatMap((file) =>
-  readFileSync(file, "utf8").split("\n")
-)
-const added = new Set(await Effect.runPromise(listSurface)).difference(new Set(earlier))
-writeFileSync(join(folder, "surface.txt"), `${[...added].sort().join("\n")}\n`)
+const surface = await Effect.runPromise(listSurface)
+writeFileSync(join(import.meta.dirname, "surface.txt"), `${surface.toSorted().join("\n")}\n`)

@@ -8,7 +8,7 @@ import { hasRead } from "../modules/service/worldGroups.ts"
 import { makeLifecycleWorld } from "../modules/commands/lifecycle/world.ts"
 import { itVirtual } from "../kit/virtualTime.ts"
 
-/** As written by 0.1.0+commands. Its `promote` stored only the first. */
+/** As written by the last builds of 0.1.0, which added the operators' commands. Their `promote` stored only the first. */
 const RELEASED = [
   [`["paused"]`, "true"],
   [`["paused","clicks"]`, "false"],
@@ -19,7 +19,7 @@ const RELEASED = [
 ] as const
 
 describe("the control records of commands", () => {
-  it("keep the bytes and the meaning that 0.1.0+commands gave them", () => {
+  it("keep the bytes and the meaning that 0.1.0 gave them", () => {
     assert.deepStrictEqual<unknown>([
       Kinds.PauseRecord.make([], true),
       Kinds.PauseRecord.make(["clicks"], false),
@@ -265,7 +265,7 @@ describe("the control records of commands", () => {
   })
 })
 
-describe("a flow that 0.1.0+commands has promoted", () => {
+describe("a flow that 0.1.0 has promoted", () => {
   const promoted = (flow = {}) =>
     Effect.tap(makeLifecycleWorld(flow), (world) =>
       Effect.map(world.catchUp, () => {

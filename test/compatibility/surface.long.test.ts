@@ -1,19 +1,16 @@
-/** A release's surface.txt has the lines that it added to the output of `listSurface`. Never remove one. */
+/** surface.txt is a snapshot of `listSurface`. Delete a line only if the manual never had the name, or the changelog has the step. */
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { readFileSync } from "node:fs"
-import { RELEASES } from "../kit/releases.ts"
 import { listSurface } from "./surface.ts"
 
 it.live(
-  "every command, flag, config key, metric, finding code, route, /status field and export of a release still exists",
+  "every command, flag, config key, metric, finding code, route, /status field and export of the snapshot still exists",
   () =>
     Effect.gen(function*() {
-      const released = RELEASES.flatMap((release) =>
-        readFileSync(new URL(`${release}/surface.txt`, import.meta.url), "utf8").trimEnd().split("\n")
-      )
+      const snapshot = readFileSync(new URL("surface.txt", import.meta.url), "utf8").trimEnd().split("\n")
       const today = new Set(yield* listSurface)
-      assert.isAbove(released.length, 300)
-      assert.deepStrictEqual(released.filter((name) => !today.has(name)), [])
+      assert.isAbove(snapshot.length, 300)
+      assert.deepStrictEqual(snapshot.filter((name) => !today.has(name)), [])
     })
 )

@@ -7,10 +7,9 @@ import { projectRoot } from "./paths.ts"
 
 const exec = promisify(execFile)
 
-/** The oldest first. Two commits had the version 0.1.0, and the second added the operators' commands. */
+/** The oldest first. */
 export const COMMITS = {
   "0.1.0": "1ae87433086842d746388950eba7d52639be6bf7",
-  "0.1.0+commands": "0c39e059a28069b037e2ee76dd9ff3a97be0692f",
   "0.2.0": "8c9d472cdfb6af868c1115353094255b2d4ccf76",
   "0.3.0": "cd3856285aa0b00de9af5804a0e44601ea9b3b3e",
   "0.4.0": "392b55f029c8441fd71acd6305148f015fff9fa0",
@@ -26,6 +25,8 @@ export const COMMITS = {
 export type Release = keyof typeof COMMITS
 
 export const RELEASES = Object.keys(COMMITS) as ReadonlyArray<Release>
+
+export const PREVIOUS_RELEASE = RELEASES.at(-1)!
 
 export const listReleasesSince = (first: Release): ReadonlyArray<Release> => RELEASES.slice(RELEASES.indexOf(first))
 

@@ -104,7 +104,9 @@ const buildPosition = (letter: DeadLetter, context: DeadLetterContext): Rec => (
 
 const buildCopy = (letter: DeadLetter, context: DeadLetterContext): Rec => {
   const headers = [...letter.record.headers]
-  if (context.contextHeaders) headers.push(...positionHeaders(letter, context), ...messageHeaders(revealError(letter.error)))
+  if (context.contextHeaders) {
+    headers.push(...positionHeaders(letter, context), ...messageHeaders(revealError(letter.error)))
+  }
   headers.push(sourceHeader(letter, context))
   return { ...letter.record, offset: 0, headers }
 }

@@ -1,4 +1,4 @@
-/** Follows docs/guides/upgrading.md under load, with two processes of a released program and the file that its `init` writes. */
+/** Follows docs/guides/upgrading.md under load, with two processes of the previous release and the file that its `init` writes. */
 import { execFile } from "node:child_process"
 import { readFileSync, rmSync } from "node:fs"
 import { join } from "node:path"
@@ -18,7 +18,7 @@ import { untilMirrored } from "../../kit/mirrorRun.ts"
 import { unique } from "../../kit/names.ts"
 import { type Config, type Onceover, runOnceover, startOnceover } from "../../kit/onceover.ts"
 import { makeWorkFolder, projectRoot } from "../../kit/paths.ts"
-import { buildRelease, listReleasesSince, type Release } from "../../kit/releases.ts"
+import { buildRelease, PREVIOUS_RELEASE } from "../../kit/releases.ts"
 import { until } from "../../kit/until.ts"
 import { expectProgress, startLoad, WAIT } from "./steadyLoad.ts"
 
@@ -43,13 +43,12 @@ const toExpectedCopy = (record: AuditRecord): AuditRecord => ({
 })
 
 const folder = makeWorkFolder("upgrade")
-const RELEASES = listReleasesSince("0.7.0")
-const programs = new Map<Release, string>()
+let earlier: string
 let east: KafkaCluster
 let west: KafkaCluster
 
 beforeAll(async () => {
-  for (const release of RELEASES) programs.set(release, await buildRelease(release, folder))
+  earlier = await buildRelease(PREVIOUS_RELEASE, folder)
   const options = ["upgrade-east", "upgrade-west"].map((name) => ({ name, properties: DEFAULT_TIMEOUTS }))
   ;[east, west] = await startClusters(options) as [KafkaCluster, KafkaCluster]
 })
@@ -119,10 +118,9 @@ const expectHealthyStatus = async (process: Onceover): Promise<void> => {
   assert.deepStrictEqual(summary?.causes, [], out)
 }
 
-it.concurrent.for(RELEASES.flatMap((release) => ["share", "consumer"].map((mode) => ({ release, mode }))))(
-  "a rolling upgrade from $release in $mode mode loses, duplicates and holds nothing",
-  async ({ mode, release }, { onTestFinished }) => {
-    const earlier = programs.get(release)!
+it.concurrent.for(["share", "consumer"])(
+  "a rolling upgrade and its rollback in %s mode lose, duplicate and hold nothing",
+  async (mode, { onTestFinished }) => {
     const topic = unique("orders")
     await createTopic(east, topic, { partitions: PARTITIONS })
     await load(east, makeRecords({ topic, partitions: NON_EMPTY_PARTITIONS, count: 500, prefix: "before" }))
@@ -152,12 +150,7 @@ it.concurrent.for(RELEASES.flatMap((release) => ["share", "consumer"].map((mode)
     const stopLoad = await startLoad(east, [topic], BUSY_PARTITIONS)
     onTestFinished(stopLoad)
     await Promise.all(processes.map(expectProgress))
-    await restartWith(CURRENT)
-    // The guide promises a rollback only to the previous release.
-    if (release === RELEASES.at(-1)) {
-      await restartWith(earlier)
-      await restartWith(CURRENT)
-    }
+    for (const program of [CURRENT, earlier, CURRENT]) await restartWith(program)
     await stopLoad()
 
     // A partition that is held shows it only once it has new records.

@@ -160,16 +160,19 @@ describe("a process that cannot reach a broker", () => {
       assert.deepStrictEqual(describeAll(), ["leads", "works"])
     }))
 
-  itVirtual("keeps its duties beside a member that announces no reach, and causes no rebalance", () =>
-    Effect.gen(function*() {
-      const { generation, pass, start } = yield* makeWorld
-      const a = yield* start("a")
-      yield* start("silent", true)
-      const before = generation()
-      a.source.set("east:1")
-      yield* pass(10_000)
-      assert.deepStrictEqual([a.describe(), generation()], ["leads", before])
-    }))
+  itVirtual(
+    "keeps its duties beside a member that announces no reach, and causes no rebalance",
+    () =>
+      Effect.gen(function*() {
+        const { generation, pass, start } = yield* makeWorld
+        const a = yield* start("a")
+        yield* start("silent", true)
+        const before = generation()
+        a.source.set("east:1")
+        yield* pass(10_000)
+        assert.deepStrictEqual([a.describe(), generation()], ["leads", before])
+      })
+  )
 
   itVirtual("stays out of the flow's group only if it has also lost the election's", () =>
     Effect.gen(function*() {
