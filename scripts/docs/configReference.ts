@@ -199,6 +199,10 @@ ${used((scopes) => scopes.length < 3 && scopes.includes("producer"))}
 
 These settings can be set only under a cluster, not in a flow. [Schemas](mirrored.md#schemas) explains them.
 
+\`basic.auth.credentials.source\` may be \`URL\`, \`USER_INFO\` or \`SASL_INHERIT\`. \`bearer.auth.credentials.source\` may be
+\`STATIC_TOKEN\`, \`OAUTHBEARER\` or \`SASL_OAUTHBEARER_INHERIT\`. Without either, onceover infers the login from the other
+settings.
+
 ${listByPrefix(REGISTRY_SETTINGS)}
 
 ### Enumerated values

@@ -21,7 +21,7 @@ export const controlSettings = {
     "What the flow does when a source topic was deleted and recreated, even if that happened while onceover was stopped. onceover recognizes a recreated topic by its new topic id (Kafka 2.8 or later), and reports it with every value of this setting. It never applies the old topic's offsets to the new topic.\n\n- `restart`: mirror the new topic from its first offset, and append its records to the same target topic.\n- `pause`: do not mirror the new topic until you change this setting or delete the target topic.\n- `new-topic`: mirror the new topic into a separate target topic, such as `east.orders.2`."
   ).field("onTopicRecreated", { processes: "agree", reverse: "same" }),
   "sync.topic.deletes": flag.default(false).about(
-    "Whether to delete a target topic when its source topic is deleted. The flow deletes only target topics that it has created itself. If `false`, the flow deletes no target topic."
+    "Whether to delete a target topic when its source topic is deleted. The flow deletes only target topics that it has created itself. If `false`, the flow deletes no target topic.\n\nGrant the mirror DESCRIBE on the source's `__consumer_offsets`. That topic's id shows whether the source was rebuilt under its old cluster id, in which case the flow deletes nothing. Without the grant, the flow may keep copies that it should delete. If the flow has once kept a copy, it does not delete it later."
   ).field("syncTopicDeletes", { processes: "agree", reverse: () => false }),
   "sync.topic.configs.enabled": flag.default(true).about(
     "Whether to keep the configs of target topics in sync with the source. If a topic is mirrored in both directions, the flow syncs its configs only if this flow created the target topic. Even with `false`, a topic that the flow creates starts with the source topic's configs."
@@ -49,7 +49,7 @@ export const controlSettings = {
     "source principals mapped to target principals, such as \"User:alice\": \"User:CN=alice\"",
     /^[^\s:]+:(?!\*$).+$/
   ).default({}).about(
-    "Renames principals in the copied ACLs. Use it if applications log in to the target under other principals than to the source. No two source principals may be mapped to the same target principal."
+    "Renames principals in the copied ACLs. Use it if applications log in to the target under other principals than to the source. No two source principals may be mapped to the same target principal. If the mapping would merge a principal with an unmapped one, the unmapped one's ACLs are not copied."
   ).field("principalMapping", { convert: toMap, processes: "agree", reverse: "same" }),
   "standby.read.only": flag.default(false).about(
     "Whether to keep applications from writing to the standby's mirrored topics. onceover creates a [write block](mirrored.md#a-read-only-standby), which is a DENY WRITE ACL, for each principal that could otherwise write to such a topic. A planned `promote` moves the write blocks to the old primary. A blocked producer gets TOPIC_AUTHORIZATION_FAILED, or CLUSTER_AUTHORIZATION_FAILED if it is idempotent and may write no topic at all. Kafka's clients retry neither, so a producer that ignores errors loses its records."

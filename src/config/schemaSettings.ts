@@ -21,7 +21,7 @@ export const schemaSettings = {
     "Source subjects that are not copied, unless a copied schema references them."
   ).composed({ processes: ({ schemas }) => schemas?.subjectsExclude, reverse: "same" }),
   "schemas.ids.always": patterns.default([]).about(
-    "The topics whose keys or values carry [schema ids](mirrored.md#translate-ids) although the topic has no subject for them. Write `TOPIC-key` for a topic's keys, and `TOPIC-value` for its values."
+    "The topics whose keys or values carry [schema ids](mirrored.md#translate-ids) although the topic has no subject for them. Write `TOPIC-key` for a topic's keys, and `TOPIC-value` for its values.\n\nIn other topics without a subject, onceover replaces an id only if the remaining bytes are valid for that schema, and never in 8 bytes that could be a `long`. A partition waits for access to a hidden subject if its records begin with a few unknown ids that the registry could have issued. It does not wait if all of them have one length and most are other data, such as UUIDs or windowed integers."
   ).composed({ processes: ({ schemas }) => schemas?.ids?.always, reverse: "same" }),
   "schemas.ids.never": patterns.default([]).about(
     "The topics in whose keys or values onceover neither translates nor verifies schema ids. Write `TOPIC-key` for a topic's keys, and `TOPIC-value` for its values. If `schemas.ids.always` matches the same name, this setting wins."

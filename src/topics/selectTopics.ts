@@ -12,6 +12,7 @@ import { type Naming, OWN_OUTPUT } from "./naming.ts"
 import { partitionIndexes, type SourcePartition } from "../kafka/wire/partitionName.ts"
 import type { TargetUse } from "../flow/state/topicStates.ts"
 
+/** `source` and `target` are topic names, and `sourceId` is a topic id. */
 export interface MirroredTopic extends RoutedTopic {
   readonly source: string
   readonly sourceId: string

@@ -36,7 +36,7 @@ export const CHECK_FINDINGS = {
     ...RUN,
     severity: "problem",
     about:
-      "In share mode, the flow could mirror aborted records because it cannot confirm `read_committed` for its group, or could lose records because it has no ledger and lacks its offset map or control topic."
+      "In share mode, the flow could mirror aborted records because it cannot confirm `read_committed` for its group, or could lose records because it has no ledger and lacks its offset map or control topic. Follow the message, or set `group.protocol: consumer`."
   },
   "group-config-not-set": {
     ...RUN,

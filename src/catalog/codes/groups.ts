@@ -209,7 +209,7 @@ export const GROUP_FINDINGS = {
     headline: ({ groups, target }) => `${groups} would skip records that only "${target}" has`,
     remedy: "Let the application read them on the standby first",
     about:
-      "A group would be moved past records that only the target has, and that it is not known to have read. Either the source has lost them, because a topic was deleted or a log truncated, or they are older than the offset at which the other direction started. Group sync holds the group before them, so after `promote --force` it reads them, and repeats the later records. `offsets translate --commit` moves it past them, and so does a planned `promote` that allows this finding."
+      "A group would be moved past records that only the target has, and that it is not known to have read. Either the source has lost them, because a topic was deleted or a log truncated, or they are older than the offset at which the other direction started. Group sync holds the group before them, so after `promote --force` it reads them, and repeats the later records. `offsets translate --commit` moves it past them, and so does a planned `promote` that allows this finding. A busy group can get this finding although it has read everything, because Kafka keeps only a group's latest commit. If you know that it has read those records, run the printed command. A shorter `sync.group.offsets.interval.seconds` makes that rarer."
   },
   "group-rereads": {
     ...APPLICATION,

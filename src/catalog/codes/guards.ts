@@ -10,7 +10,7 @@ export const GUARD_FINDINGS = {
     headline: ({ target, topics }) => `"${target}" already has copies of ${topics}`,
     remedy: "Continue from the earlier mirror's offsets, or add the topic to topics.exclude",
     about:
-      "The target topic already has copies of the source's records, or has been promoted, and the flow has no proof that it may continue there. A new flow refuses to start, and any other leaves the topic out. Continue from the earlier mirror's offsets, or accept the duplicates with `on.already.mirrored: continue`. If that mirror has put keys into other partitions, the flow only leaves the topic out, and you replace the copy."
+      "The target topic already has copies of the source's records, or has been promoted, and the flow has no proof that it may continue there. A new flow refuses to start, and any other leaves the topic out. If you have changed the flow's `name` or `group.id`, restore it. If its control topic was deleted, [give it its topics again](mirrored.md#internal-topics). Otherwise [continue from the earlier mirror's offsets](../guides/migrating-from-mirrormaker.md), or accept the duplicates with `on.already.mirrored: continue`. If that mirror has put keys into other partitions, the flow only leaves the topic out, and you replace the copy."
   },
   "duplicates-possible": {
     ...RUN,
@@ -40,19 +40,19 @@ export const GUARD_FINDINGS = {
     ...RUN,
     severity: "problem",
     about:
-      "The source has the flow's control topic, which a flow keeps on its target. The addresses of the two clusters may be swapped, so the flow refuses to start."
+      "The source has the flow's control topic, which a flow keeps on its target. The addresses of the two clusters may be swapped, so the flow refuses to start. Correct the addresses. To fail back, use `reverse`."
   },
   "source-cluster-changed": {
     ...RUN,
     severity: "problem",
     about:
-      "The source has another cluster id than the cluster whose records the flow has mirrored. The address is wrong, or the cluster was replaced, and the target may have the only copy. A running flow mirrors nothing more. It refuses to start, and so does each command that needs the source. Correct the address, or fail over with `promote --force`. To append the new cluster's records instead, `retire` the flow, and start it with `on.target.in.use: continue`."
+      "The source has another cluster id than the cluster whose records the flow has mirrored. The address is wrong, or the cluster was replaced, and the target may have the only copy. A running flow mirrors nothing more. It refuses to start, and so does each command that needs the source. Correct the address, or [fail over](../guides/recovery.md#east-was-rebuilt) with `promote --force`. To append the new cluster's records instead, `retire` the flow, and start it with `on.target.in.use: continue`."
   },
   "origin-deleted": {
     ...RUN,
     severity: "problem",
     about:
-      "The flow is to restore a deleted topic from its copy, but the provenance header would make it drop every record. It refuses to start until you choose whether to restore them."
+      "The flow is to restore a deleted topic from its copy, but the provenance header would make it drop every record. It refuses to start until you choose whether to restore them. Stop the flow that made the copy, and follow the message."
   },
   "origin-ambiguous": {
     ...RUN,
@@ -100,7 +100,7 @@ export const GUARD_FINDINGS = {
     ...RUN,
     severity: "problem",
     about:
-      "The flow would close a loop, so it refuses to start. Either it or an opposite flow has the provenance header disabled, or it copies within one cluster as part of a ring."
+      "The flow would close a loop, so it refuses to start. Either it or an opposite flow has the provenance header disabled, or it copies within one cluster as part of a ring. Set `provenance.header.enabled: true` on both flows. In a ring, let the next flow read the original topic. A stopped opposite flow counts too, unless it is retired or has promoted the topic, or this flow has `auto.offset.reset: latest` or `on.already.mirrored: continue`. Without DESCRIBE on the opposite flow's group `__onceover_control_FLOW`, onceover takes that flow for stopped."
   },
   "start-ignored": {
     ...RUN,
@@ -120,20 +120,20 @@ export const GUARD_FINDINGS = {
     ...RUN,
     severity: "problem",
     about:
-      "The flow cannot create or trust its ledger, for example because the topic was deleted. It refuses to start, since it could duplicate or skip records."
+      "The flow cannot create or trust its ledger, for example because the topic was deleted. It refuses to start, since it could duplicate or skip records. If the topic was deleted, start once with `on.ledger.lost: adopt` to continue at the group's offsets. If the flow's group has run without this ledger, restore the earlier `group.id`, or choose an unused one."
   },
   "topics-merged": {
     ...RUN,
     severity: "risk",
     isChosen: true,
     about:
-      "Several source topics go to one target topic, which gets only the configs that they agree on. Set and pin the others yourself."
+      "Several source topics go to one target topic. It [keeps records as long as any of them](mirrored.md#a-topic-with-several-sources), and otherwise gets only the configs that they agree on. Set and pin the others yourself."
   },
   "offsets-switched": {
     ...RUN,
     severity: "problem",
     about:
-      "The setting `offsets` has changed in a way that would duplicate records or leave padding, so the flow refuses to start."
+      "The setting `offsets` has changed in a way that would duplicate records or leave padding, so the flow refuses to start. Follow the steps to [change the mode](../guides/operating.md#change-a-flow)."
   },
   "order-required": {
     ...RUN,
@@ -173,7 +173,7 @@ export const GUARD_FINDINGS = {
     headline: () => "the file names a topic that the flow cannot mirror",
     severity: "problem",
     about:
-      "`topics` names a topic that is missing, denied to the mirror, internal or excluded by default, or it matches nothing at all. The flow runs, but `run --until-caught-up` and `verify` fail."
+      "`topics` names a topic that is missing, denied to the mirror, internal or excluded by default, or it matches nothing at all. The flow runs, but `run --until-caught-up` and `verify` fail. Correct the entry, or grant DESCRIBE on the topic."
   },
   "pattern-unused": {
     ...RUN,

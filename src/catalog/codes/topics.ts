@@ -41,7 +41,7 @@ export const TOPIC_FINDINGS = {
     headline: ({ target, topics }) => `the copy of ${topics} on "${target}" differs from the original`,
     remedy: KEEP_COPY,
     about:
-      "The comparison found lost, duplicated, altered or foreign records on the target. `verify` lists them. To get an exact copy, [replace it](../guides/operating.md#replace-a-damaged-copy). Without a comparison, `check` and the service report it for a target topic that was recreated or renamed."
+      "The comparison found lost, duplicated, altered or foreign records on the target. `verify` lists them. To get an exact copy, [replace it](../guides/operating.md#replace-a-damaged-copy). Without a comparison, `check` and the service report it for a target topic that was recreated or renamed. To accept that, set `on.target.recreated` or `on.target.renamed` to `continue`. After a renaming, you can also restore the name, or replay the topic."
   },
   "not-compared": {
     ...UNREAD,
@@ -60,7 +60,7 @@ export const TOPIC_FINDINGS = {
     headline: ({ target, topics }) => `"${target}" has deleted records of ${topics}`,
     remedy: KEEP_COPY,
     about:
-      "The target has deleted records that the source still has, and the target topic's retention does not explain that. A client sent DeleteRecords, the retention was shorter for a while, or records with old timestamps arrived before a longer retention was synced. [Replace the copy](../guides/operating.md#replace-a-damaged-copy). `replay` mirrors them again too, but duplicates the other records, and does not reach those from before a `reverse`. If they were deleted on purpose, delete them on the source too. The finding can be a false alarm if you raised the retention just after loading a new topic with old records, or if the log cleaner has shrunk a `compact,delete` copy below its `retention.bytes`."
+      "The target has deleted records that the source still has, and the target topic's retention does not explain that. A client sent DeleteRecords, the retention was shorter for a while, or records with old timestamps arrived before a longer retention was synced. To avoid the last, wait for a config sync between raising a retention and loading such records. [Replace the copy](../guides/operating.md#replace-a-damaged-copy). `replay` mirrors them again too, but duplicates the other records, and does not reach those from before a `reverse`. If they were deleted on purpose, delete them on the source too. The finding can be a false alarm if you raised the retention just after loading a new topic with old records, or if the log cleaner has shrunk a `compact,delete` copy below its `retention.bytes`."
   },
   "copy-changed": {
     ...DAMAGE,
@@ -96,7 +96,7 @@ export const TOPIC_FINDINGS = {
     accept: { flag: false, file: "missing-records" },
     isChosen: true,
     about:
-      "The flow has dead-lettered or skipped records that the source still has, so applications will not find them on the target. Fix their cause, and run `replay --dead-letters` before the failover. `verify` lists them."
+      "The flow has dead-lettered or skipped records that the source still has, so applications will not find them on the target. Fix their cause, and run `replay --dead-letters` before the failover. `verify` lists them. A topic needs attention once a process has left out ten of its records, or three if those are most of them, and until none has been left out for ten minutes."
   },
   "copy-starts-later": {
     ...STATE,
