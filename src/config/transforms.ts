@@ -119,7 +119,7 @@ export interface CallSettings {
   readonly params: Readonly<Record<string, string>>
 }
 
-/** The defaults stay out of the spec, because its digest is compared with that of processes on earlier releases. */
+/** The defaults stay out of the spec, so that a new setting does not change the digest that the processes compare. */
 export const readCallSettings = ({ params }: TransformSpec): CallSettings => ({
   concurrency: Number(params.get("concurrency") ?? 1),
   timeoutMs: Number(params.get("timeout.ms") ?? DEFAULT_TIMEOUT_MS),

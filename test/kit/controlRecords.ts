@@ -38,12 +38,12 @@ export {
   RedeliveredRecord,
   UnreadOffsetsRecord
 } from "../../src/flow/state/repair.ts"
-export { ExpiredEndsRecord, RaisedRetentionRecord, SeenRetentionRecord } from "../../src/flow/state/retentions.ts"
+export { RaisedRetentionRecord, SeenRetentionRecord } from "../../src/flow/state/retentions.ts"
 export { GapBaselineRecord, SourceGapRecord } from "../../src/flow/state/storedGaps.ts"
 export * from "../../src/flow/state/topicRecords.ts"
+export { ExpiredEndsRecord, ProcessedRecord } from "../../src/flow/state/upgrade.ts"
 export { LeaderHeartbeatRecord, LocationsRecord, VerdictRecord } from "../../src/flow/state/verdict.ts"
 export { SourceEpochRecord } from "../../src/integrity/truncation/knownLogs.ts"
-export { ProcessedRecord } from "../../src/progress/repair/storedAsDone.ts"
 export { ProcessReportRecord } from "../../src/service/processReports.ts"
 export { RunningLanesRecord } from "../../src/service/takeOver.ts"
 export { ChangedCopyRecord, ComparedCopyRecord } from "../../src/sync/configs/changedCopies.ts"

@@ -2,6 +2,7 @@
 import { Effect } from "effect"
 import type { ResolvedConfig } from "../../config/types.ts"
 import { findReplay, isClaimed, planCancellation, type Replay } from "../../flow/state/replays.ts"
+import { lacksReplacedReplay } from "../../flow/state/upgrade.ts"
 import { refuse, type SendResult } from "../../flow/commands/sender.ts"
 import type { ControlRecord, ControlRecords } from "../../flow/control/recordKind.ts"
 import { partitionIndexes, partitionNameOf } from "../../kafka/wire/partitionName.ts"
@@ -25,7 +26,7 @@ export interface CancelReplayReport extends Omit<CancelReplayRequest, "flow" | "
 const whyNotCancellable = (records: ControlRecords, replay: Replay): string | null =>
   isClaimed(records, replay)
     ? "a process has begun to start it"
-    : replay.replaced === undefined && replay.generation > 1
+    : lacksReplacedReplay(replay)
     ? "an older release requested it, and did not keep the replay before it"
     : null
 

@@ -145,7 +145,6 @@ export const planStates = (
       ...store(StrandedRecord, state === "stranded" ? true : null)
     ]
   })
-  // The flow's record is first, so that an earlier release runs no topic in between if the records take several batches.
   return isWholeFlow ? [isFlowPaused ? PauseRecord.make([], true) : PauseRecord.tombstone([]), ...changes] : changes
 }
 

@@ -2,6 +2,7 @@
 import { Schema } from "effect"
 import { json, Offsets, Text, TwoParts } from "../control/fields.ts"
 import { type ControlRecord, type ControlRecords, defineKind, withTopic } from "../control/recordKind.ts"
+import { ExpiredEndsRecord } from "./upgrade.ts"
 
 /** [target topic, source topic id]: the source topic still had these retention configs after it had reached the offsets `ends`. */
 export const SeenRetentionRecord = defineKind(
@@ -26,12 +27,6 @@ export const RaisedRetentionRecord = defineKind(
   }))),
   withTopic("source topic id", 1)
 )
-
-/**
- * [target topic, source topic id]: release 0.9.0 took the copies below these source offsets for expired. It is only read, and only until
- * the topic has a RaisedRetentionRecord.
- */
-export const ExpiredEndsRecord = defineKind("expired-ends", TwoParts, json(Offsets), withTopic("source topic id", 1))
 
 export type SeenRetention = NonNullable<ReturnType<typeof SeenRetentionRecord.get>>
 export type StoredRaise = NonNullable<ReturnType<typeof RaisedRetentionRecord.get>>[number]

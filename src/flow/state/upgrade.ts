@@ -1,13 +1,18 @@
 /**
- * What the control records of earlier releases mean, where they lack something that this release stores. Nothing is rewritten, so
- * these rules apply to every read. Pure.
+ * What the control records of earlier releases mean, where they lack something that this release stores, and the kinds that only
+ * those releases wrote. Nothing is rewritten, so these rules apply to every read. Pure.
  */
+import { Schema } from "effect"
+import type { PartitionById } from "../../kafka/wire/partitionName.ts"
 import { ZERO_UUID } from "../../kafka/wire/protocol/schema.ts"
-import { endOf } from "../../util/offsetRanges.ts"
-import type { ControlRecords } from "../control/recordKind.ts"
+import { between, EMPTY, endOf, intersect, type RangeSet, subtract, union } from "../../util/offsetRanges.ts"
+import { json, Offsets, Ranges, TwoParts } from "../control/fields.ts"
+import { type ControlRecord, type ControlRecords, defineKind, withTopic } from "../control/recordKind.ts"
 import { findVersion } from "../control/orderedRecords.ts"
 import { wasRecreated } from "../../kafka/wire/topicId.ts"
 import { type Opening, PauseRecord, type StoredRequest, type UnsharedEnds } from "./commandRecords.ts"
+import { readChecked } from "./repair.ts"
+import type { Replay } from "./replays.ts"
 import { indexRoutes, listStoredRoutes, listTargetPeriods } from "./routes.ts"
 import {
   CreatedTopicRecord,
@@ -36,6 +41,9 @@ export const listReplayHistory = (latest: StoredRequest | null): NonNullable<Sto
   const { earlier, from, generation } = latest
   return [...earlier ?? (generation > 1 ? [{ generation: generation - 1, from: null }] : []), { generation, from }]
 }
+
+/** Earlier releases did not keep the replay that a request replaced, so a cancellation cannot return to it. */
+export const lacksReplacedReplay = ({ generation, replaced }: Replay): boolean => replaced === undefined && generation > 1
 
 /** Releases up to 0.8.0 did not store these, so every record from before the opening may exist only once. */
 export const findUnsharedEnds = ({ done, targetOffset, unshared }: Opening): UnsharedEnds =>
@@ -94,4 +102,51 @@ export const makeEarlierCopyFilter = (records: ControlRecords): (target: TargetR
 export const findOwnTopics = (records: ControlRecords): ReadonlySet<string> | null => {
   const names = OwnTopicsRecord.get(records, [])
   return names === undefined ? null : new Set(names)
+}
+
+/** [target topic, source topic id]: release 0.9.0 took the copies below these source offsets for expired, and stored no bounds. */
+export const ExpiredEndsRecord = defineKind("expired-ends", TwoParts, json(Offsets), withTopic("source topic id", 1))
+
+/**
+ * [source topic id, writer id]: the unchecked done offsets of a process in share mode that had neither the ledger nor the offset map.
+ * Releases up to 0.11.0 ran that way.
+ */
+export const ProcessedRecord = defineKind(
+  "processed",
+  TwoParts,
+  json(Schema.Array(Schema.Struct({ partition: Schema.Number, generation: Schema.Number, ranges: Ranges }))),
+  withTopic("source topic id", 0)
+)
+
+type FindStartedReplay = (topicId: string, partition: number) => {
+  readonly replay?: { readonly generation: number; readonly keptBelow: number } | undefined
+}
+
+const keyOf = ({ partition, topicId }: PartitionById): string => `${topicId}/${partition}`
+
+/** What all such processes have stored, without the offsets that a later replay mirrors again. */
+export const readProcessed = (records: ControlRecords, findStarted: FindStartedReplay): (at: PartitionById) => RangeSet => {
+  const stored = new Map<string, RangeSet>()
+  for (const [[topicId], entries] of ProcessedRecord.list(records)) {
+    for (const { generation, partition, ranges } of entries) {
+      const { replay } = findStarted(topicId, partition)
+      const isSuperseded = replay !== undefined && replay.generation > generation
+      const key = keyOf({ topicId, partition })
+      const valid = isSuperseded ? intersect(ranges, between(0, replay.keptBelow)) : ranges
+      stored.set(key, union(stored.get(key) ?? [], valid))
+    }
+  }
+  return (at) => stored.get(keyOf(at)) ?? EMPTY
+}
+
+/** Deletes the offsets of such processes that repair has checked. */
+export const planEvidenceRemovals = (records: ControlRecords, groupId: string): ReadonlyArray<ControlRecord> => {
+  const listChecked = readChecked(records, groupId)
+  return ProcessedRecord.list(records)
+    .filter(([[topicId], entries]) =>
+      entries.every(({ generation, partition, ranges }) =>
+        subtract(ranges, listChecked({ topicId, partition }, generation)).length === 0
+      )
+    )
+    .map(([key]) => ProcessedRecord.tombstone(key))
 }

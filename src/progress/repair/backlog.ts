@@ -4,7 +4,7 @@
  * that the group has passed therefore counts as done only if it is checked (flow/state/repair.ts), or some evidence lists it.
  *
  * The evidence is the offset map, which a lane writes before it acknowledges, or with KIP-1289 in the same transaction. What earlier
- * releases have stored in its place counts too (storedAsDone.ts). If the map is deleted, repair duplicates the records after the
+ * releases have stored in its place counts too (flow/state/upgrade.ts). If the map is deleted, repair duplicates the records after the
  * checked offsets.
  *
  * "The check" is this comparison. A partition's checked offset is stored in the control topic, and advances over what the evidence
@@ -34,7 +34,7 @@ import {
 import { countPartitions, type FlowGroup, readPassedPartitions } from "./groupState.ts"
 import { applyReplays, readGenerations } from "../../offsets/generations.ts"
 import type { OffsetMapReader } from "../../offsets/offsetsTopic.ts"
-import { readProcessed } from "./storedAsDone.ts"
+import { readProcessed } from "../../flow/state/upgrade.ts"
 import {
   findCheckedOffsets,
   findGeneration,

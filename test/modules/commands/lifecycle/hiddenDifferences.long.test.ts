@@ -5,7 +5,7 @@ import { renderVerify } from "../../../../src/cli/verifyCommand.ts"
 import { makeControlLog } from "../../../../src/flow/control/controlLog.ts"
 import { itVirtual } from "../../../kit/virtualTime.ts"
 import { listCodes, makeRecoveryWorld, watchVerdict, type World } from "./recoveryWorld.ts"
-import { ExpiredEndsRecord } from "../../../../src/flow/state/retentions.ts"
+import { ExpiredEndsRecord } from "../../../../src/flow/state/upgrade.ts"
 
 const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS

@@ -15,7 +15,7 @@ import {
   RedeliveredRecord,
   toRedeliveredRecords
 } from "../../../../src/flow/state/repair.ts"
-import { ProcessedRecord } from "../../../../src/progress/repair/storedAsDone.ts"
+import { ProcessedRecord } from "../../../../src/flow/state/upgrade.ts"
 
 /** The source has 50 records, and an operator has moved the group to offset 10. */
 const setUp = Effect.gen(function*() {

@@ -1,10 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import type { ControlRecord } from "../../../../src/flow/control/recordKind.ts"
-import {
-  planEvidenceRemovals,
-  ProcessedRecord,
-  readStoredAsDone
-} from "../../../../src/progress/repair/storedAsDone.ts"
+import { planEvidenceRemovals, ProcessedRecord } from "../../../../src/flow/state/upgrade.ts"
+import { readStoredAsDone } from "../../../../src/progress/repair/storedAsDone.ts"
 import { between } from "../../../../src/util/offsetRanges.ts"
 import { delivery } from "../../mirror/batches.ts"
 import {
