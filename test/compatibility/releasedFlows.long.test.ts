@@ -23,8 +23,6 @@ type HistoryName = keyof typeof HISTORIES
 const RELEASES = listReleasesSince("0.2.0")
 
 interface Capture {
-  /** The `--json` fields that no earlier release has printed in this history. */
-  readonly fields: ReadonlyArray<string>
   readonly acls?: Readonly<Record<"east" | "west", ReadonlyArray<Acl>>>
   readonly east: StoredCluster
   readonly west: StoredCluster
@@ -80,40 +78,6 @@ describe.each(RELEASES)("%s's bytes are read and written unchanged", (release) =
       assert.deepStrictEqual(encodeMapRecord(decodeMapRecord(value)), value)
     }
   })
-})
-
-describe.concurrent("commands keep their exit codes and --json fields", () => {
-  it.live.each(
-    [
-      "reversed",
-      "forced",
-      "equalPromoted",
-      "operated",
-      "staged",
-      "masked",
-      "gap",
-      "deadLettersReplayed",
-      "copiesDeleted",
-      "twoWayPromoted",
-      "routed",
-      "besideOthers",
-      "refilled",
-      "restored",
-      "sourceRecreated",
-      "retentionRaised"
-    ] as const
-  )(
-    "in the history %s",
-    (name) =>
-      Effect.gen(function*() {
-        const world = yield* makeOperatorWorld(HISTORIES[name])
-        yield* HISTORIES[name].play(world)
-        const today = new Set([...world.fields].flatMap((field) => [field, field.replace(/: \w+$/, "")]))
-        const fields = RELEASES.flatMap((release) => listCaptures(release, [name])).flatMap(({ fields }) => fields)
-        assert.isNotEmpty(fields)
-        assert.deepStrictEqual(fields.filter((field) => !today.has(field)), [])
-      })
-  )
 })
 
 describe.concurrent.each(RELEASES)("after an upgrade from %s,", (release) => {

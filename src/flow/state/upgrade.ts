@@ -43,7 +43,8 @@ export const listReplayHistory = (latest: StoredRequest | null): NonNullable<Sto
 }
 
 /** Earlier releases did not keep the replay that a request replaced, so a cancellation cannot return to it. */
-export const lacksReplacedReplay = ({ generation, replaced }: Replay): boolean => replaced === undefined && generation > 1
+export const lacksReplacedReplay = ({ generation, replaced }: Replay): boolean =>
+  replaced === undefined && generation > 1
 
 /** Releases up to 0.8.0 did not store these, so every record from before the opening may exist only once. */
 export const findUnsharedEnds = ({ done, targetOffset, unshared }: Opening): UnsharedEnds =>
@@ -125,7 +126,10 @@ type FindStartedReplay = (topicId: string, partition: number) => {
 const keyOf = ({ partition, topicId }: PartitionById): string => `${topicId}/${partition}`
 
 /** What all such processes have stored, without the offsets that a later replay mirrors again. */
-export const readProcessed = (records: ControlRecords, findStarted: FindStartedReplay): (at: PartitionById) => RangeSet => {
+export const readProcessed = (
+  records: ControlRecords,
+  findStarted: FindStartedReplay
+): (at: PartitionById) => RangeSet => {
   const stored = new Map<string, RangeSet>()
   for (const [[topicId], entries] of ProcessedRecord.list(records)) {
     for (const { generation, partition, ranges } of entries) {
