@@ -268,10 +268,9 @@ tests:
       - { series: 'onceover_failover_findings{flow="strict",code="group-split",severity="risk"}', values: "1x70" }
       - { series: 'onceover_failover_findings{flow="strict",code="access-too-wide",severity="risk"}', values: "1x70" }
       - { series: 'onceover_failover_findings{flow="f",code="producers-active",severity="problem"}', values: "_x69 1x1" }
-      - { series: 'onceover_failover_findings{flow="f",code="group-reads-deleted",severity="risk"}', values: "1x70" }
+      - { series: 'onceover_failover_findings{flow="f",code="group-reads-deleted",severity="warning"}', values: "1x70" }
       - { series: 'onceover_failover_ready{flow="lenient"}', values: "1x70" }
       - { series: 'onceover_failover_findings{flow="lenient",code="access-lost",severity="risk"}', values: "1x70" }
-      - { series: 'onceover_failover_ready{flow="older"}', values: "1x40 0x30" }
     promql_expr_test:
       - expr: &firing 'group without (severity, alertstate) (ALERTS{alertstate="firing"})'
         eval_time: 30m
@@ -284,7 +283,6 @@ tests:
           - { labels: '{alertname="OnceoverCannotFailOver",flow="f",code="records-past-cut"}', value: 1 }
           - { labels: '{alertname="OnceoverCannotFailOver",flow="strict",code="group-split"}', value: 1 }
           - { labels: '{alertname="OnceoverCannotFailOver",flow="f",code="access-lost"}', value: 1 }
-          - { labels: '{alertname="OnceoverCannotFailOver",flow="older"}', value: 1 }
           - { labels: '{alertname="OnceoverWritesToWrongCluster",flow="f",code="producers-active"}', value: 1 }
           - { labels: '{alertname="OnceoverFailoverRisk",flow="lenient",code="access-lost"}', value: 1 }
           - { labels: '{alertname="OnceoverFailoverRisk",flow="strict",code="access-too-wide"}', value: 1 }

@@ -19,7 +19,7 @@ and the other cluster is the *old primary*. A *stranded* record is one that the 
 | --- | --- | --- |
 | problem | An application will skip or lose data. | They stop. |
 | risk | An application may skip data, will read records again or will be locked out, or a check was not possible. | They stop. With \`failover.strict: false\`, they only warn. |
-| warning | An application may notice a difference that follows from the file, a retention or a team's own act. It needs no attention, and raises no alert. JSON and metrics have it as a \`risk\`. | They warn, and go on. |
+| warning | An application may notice a difference that follows from the file, a retention or a team's own act. It needs no attention, and raises no alert. | They warn, and go on. |
 | note | It is information that you may want to act on. | They go on. |
 
 To make a command go on despite a finding, pass \`--allow CODE\`. That accepts all findings with the code, and the report still lists them.
@@ -35,21 +35,19 @@ On a cluster with TLS or SASL, a remedy that runs one of Kafka's tools expects a
 `
 
 const describeCode = (code: FindingCode): string => {
-  const { about, accept, isChosen, kind, leavesReady, severity } = CATALOG[code]
-  const name = isChosen && !leavesReady ? "warning" : severity
-  if (kind === "run") return `## ${code}\n\n${about}\n\nThis is a ${name} for \`run\` and \`check\`.\n`
-  const flags = [code, accept?.broader ?? []].flat().map((one) => `\`--allow ${one}\``).join(" or ")
-  const override = name === "note" || name === "warning"
+  const { about, accept, kind, leavesReady, severity } = CATALOG[code]
+  if (kind === "run") return `## ${code}\n\n${about}\n\nThis is a ${severity} for \`run\` and \`check\`.\n`
+  const override = severity === "note" || severity === "warning"
     ? ""
     : accept?.flag === true
-    ? `. To go on despite it, pass ${flags}`
+    ? `. To go on despite it, pass \`--allow ${code}\``
     : ", and `--allow` cannot override it"
   const subject = CATALOG[code].accept?.onlyName ?? ACCEPTED_SUBJECTS.get(code)?.toUpperCase()
   const entry = subject === undefined
     ? ""
     : ` To [live with it](cli.md#accept-a-finding), add \`${code}:${subject}\` to \`failover.accept\`.`
   const readiness = leavesReady ? " A running flow stays ready." : ""
-  return `## ${code}\n\n${about}\n\nThis is a ${name}${override}.${readiness}${entry}\n`
+  return `## ${code}\n\n${about}\n\nThis is a ${severity}${override}.${readiness}${entry}\n`
 }
 
 export const findingsReference = (): string => [INTRODUCTION, ...FINDING_CODES.map(describeCode)].join("\n")

@@ -3,9 +3,10 @@
 /**
  * - problem: an application will skip or lose data. It stops `promote` and `reverse`.
  * - risk: it may, or will reread or be locked out, or the check was not possible. It stops them under `failover.strict`.
+ * - warning: it follows from what the file or a user has chosen. It stops nothing, raises no alert and makes no headline.
  * - note: worth knowing. It stops nothing.
  */
-export type Severity = "problem" | "risk" | "note"
+export type Severity = "problem" | "risk" | "warning" | "note"
 
 /** A definition takes these from one of the kinds in kinds.ts, which says what each kind means. */
 export interface FindingTraits {
@@ -45,8 +46,6 @@ export interface Acceptance<Code> {
   readonly file: "topic" | "group" | "principal" | "missing-records" | false
   /** The finding always has this NAME, whatever the flow selects. */
   readonly onlyName?: string
-  /** A broader code that `--allow` also takes for this one. */
-  readonly broader?: Code
   /** Other names for the same cause, whose entries in `failover.accept` also cover this code. */
   readonly synonyms?: ReadonlyArray<Code>
 }
@@ -85,15 +84,12 @@ interface Alarm {
 }
 
 interface FindingDetails extends FindingTraits, Partial<Alarm> {
-  /**
-   * A risk that follows from what the file or a user has chosen. It needs no attention, so it raises no alert and makes no headline.
-   * It stops nothing even under `failover.strict`, and the manual calls it a warning.
-   */
-  readonly isChosen?: true
-  /** A chosen risk that most sites have for some topics. A short report gives each one line, without remedies. */
+  /** A warning that most sites have for some topics. A short report gives each one line, without remedies. */
   readonly isStanding?: true
-  /** A risk that leaves a running flow ready. Under `failover.strict` it still stops a command, even if it is chosen. */
+  /** A risk that leaves a running flow ready. Under `failover.strict` it still stops a command. */
   readonly leavesReady?: true
+  /** Such a risk that needs no attention before a failover, so it makes no headline either. */
+  readonly raisesNoAlert?: true
   /** The service's failover check never reports it. */
   readonly isOnlyInCommands?: true
   /** Completes "If this was intended, and ...". The finding then offers its entry in `failover.accept` as its last remedy. */
@@ -124,13 +120,11 @@ interface FindingDetails extends FindingTraits, Partial<Alarm> {
 }
 
 /** A code must have a headline and a remedy, unless it cannot make a running flow not ready. */
-type Urgency = Alarm | { readonly kind: "run" } | { readonly isChosen: true } | { readonly leavesReady: true } | {
-  readonly isOnlyInCommands: true
-}
+type Urgency = Alarm | { readonly kind: "run" } | { readonly leavesReady: true } | { readonly isOnlyInCommands: true }
 
-/** A note stops nothing, so it need not say how to accept it. */
+/** A warning or a note stops nothing, so it need not say how to accept it. */
 export type FindingDefinition<Code = string> =
   | FindingDetails & Urgency & { readonly severity: "problem" | "risk"; readonly accept: Acceptance<Code> }
-  | FindingDetails & { readonly severity: "note"; readonly accept?: Acceptance<Code> }
+  | FindingDetails & { readonly severity: "warning" | "note"; readonly accept?: Acceptance<Code> }
 
 export type FindingDefinitions = Readonly<Record<string, FindingDefinition>>

@@ -52,7 +52,7 @@ export type FindingCause = typeof FindingCause.Type
 /** A finding as the commands' `--json` has it in `findingDetails`, and as one line of text. */
 export const FindingStatus = Schema.Struct({
   code: Schema.String,
-  severity: Schema.Literals(["problem", "risk", "note"]),
+  severity: Schema.Literals(["problem", "risk", "warning", "note"]),
   subject: Schema.Struct({ kind: Schema.Literals(["flow", "topic", "group", "principal"]), name: Schema.String }),
   message: Schema.String,
   records: Schema.NullOr(Schema.Number),

@@ -48,6 +48,7 @@ import { type BindingName, BindingStopped } from "../txn/binding.ts"
 import { subtract } from "../util/offsetRanges.ts"
 import { openIdentityMap } from "../integrity/equal/equalFlow.ts"
 import { readEarlierCopies } from "../offsets/earlierCopies.ts"
+import { GROUPS_TASK } from "../flow/status/taskAges.ts"
 import { planEndOfHandOver } from "../flow/state/earlierMirror.ts"
 
 export interface FlowOffsetsOptions
@@ -168,18 +169,17 @@ const syncsGroups = ({ flow: { offsets } }: FlowOffsetsOptions): boolean =>
 /** How often a process checks whether the target still rejects the offset map. */
 const MAP_RETRY_MS = 60_000
 
-/** Logs the problem in this process, and returns failing tasks that keep it in the leader's status and readiness. */
-const reportMissingMap = (options: FlowOffsetsOptions, reason: string): ReadonlyArray<ControlTask> => {
+/** Logs the problem in this process, and returns a failing task that keeps it in the leader's status and readiness. */
+const reportMissingMap = (options: FlowOffsetsOptions, reason: string): ControlTask => {
   const { flow, log } = options
   log("warn", `running without an offset map: ${reason}`)
   const message =
     `group offsets are not synced to "${flow.target}", because the flow runs without an offset map: ${reason}. Once you correct that, the flow restarts by itself`
-  const names = syncsGroups(options) ? ["offset-map", "groups"] : ["offset-map"]
-  return names.map((name) => ({
-    name,
+  return {
+    name: syncsGroups(options) ? GROUPS_TASK : "offset-map",
     intervalMs: flow.offsets.syncGroupsIntervalMs,
     pass: Effect.fail(new Unavailable({ what: message }))
-  }))
+  }
 }
 
 const describeRestoreRisk = ({ flow: { source } }: FlowOffsetsOptions): string =>
@@ -258,7 +258,7 @@ const WITHOUT_MAP: FlowOffsets = {
 const startWithoutMap = Effect.fnUntraced(function*(options: FlowOffsetsOptions, rejection: string | null) {
   yield* beginUnmappedPeriod(options.controlLog, options.flow.groupProtocol.value)
   options.log(rejection === null ? "info" : "warn", describeRestoreRisk(options))
-  const reports = rejection === null ? [] : reportMissingMap(options, rejection)
+  const reports = rejection === null ? [] : [reportMissingMap(options, rejection)]
   return { ...WITHOUT_MAP, tasks: [...reports, ...yield* mm2Tasks(options, null)] }
 })
 

@@ -131,19 +131,15 @@ describe("the alerts and the dashboard", () => {
     }
   })
 
-  it("leave out exactly those risks of a failover that are chosen, or that leave a flow ready", () => {
+  it("leave out exactly those risks of a failover that raise no alert, or that leave a flow ready", () => {
     const listLeftOut = (name: string) => {
       const expr = rules.find(({ alert }) => alert === name)?.expr ?? ""
-      return [...expr.matchAll(/code!~"(.*?)"/g)].flatMap(([, codes = ""]) => codes.split("|"))
+      return [...expr.matchAll(/code![~=]"(.*?)"/g)].flatMap(([, codes = ""]) => codes.split("|"))
     }
-    const codes = FINDING_CODES.filter((code) => CATALOG[code].kind !== "run")
-    for (const alert of ["OnceoverFailoverRisk", "OnceoverFinding"]) {
-      assert.sameMembers(listLeftOut(alert), codes.filter((code) => CATALOG[code].isChosen))
-    }
-    assert.sameMembers(
-      listLeftOut("OnceoverCannotFailOver"),
-      codes.filter((code) => CATALOG[code].isChosen || CATALOG[code].leavesReady)
-    )
+    const silent = FINDING_CODES.filter((code) => CATALOG[code].raisesNoAlert)
+    assert.sameMembers(listLeftOut("OnceoverFailoverRisk"), silent)
+    assert.sameMembers(listLeftOut("OnceoverFinding"), silent.filter((code) => !CATALOG[code].isForFailover))
+    assert.sameMembers(listLeftOut("OnceoverCannotFailOver"), FINDING_CODES.filter((code) => CATALOG[code].leavesReady))
   })
 
   it("are the same in the chart", () => {

@@ -112,7 +112,10 @@ export const DRAWS: Readonly<Record<string, Draw>> = {
 
   // onceover's commands
   promote: afterStoppingClients(
-    scoped("promote", [0.08, "--dry-run"], [0.1, "--allow unread-records"], [0.05, "--allow differences"]),
+    scoped("promote", [0.08, "--dry-run"], [0.1, "--allow unread-records --allow unread-before-start"], [
+      0.05,
+      "--allow differences --allow copies-deleted"
+    ]),
     0.75
   ),
   force: afterStoppingClients(scoped("promote", [1, "--force"], [0.05, "--dry-run"]), 0.3),

@@ -75,9 +75,9 @@ export const ACCESS_FINDINGS = {
   "clients-unknown": {
     ...APPLICATION,
     severity: "risk",
-    accept: { flag: true, file: false, broader: "not-checked" },
-    isChosen: true,
+    accept: { flag: true, file: false },
     leavesReady: true,
+    raisesNoAlert: true,
     headline: ({ target }) => `the ACLs on "${target}" may not cover every client`,
     about:
       "Clients may need no ACL for a topic on the primary, so onceover cannot determine who they are. Some application may write to its copy on the standby. Make sure that the grants cover every application. While no application may write to a copy, or read as one of the groups that move, the finding is `not-checked`. An ALLOW on every topic counts only if it is for every principal, because otherwise it is usually an administrator's."

@@ -26,7 +26,7 @@ export const GROUP_FINDINGS = {
   "group-not-movable": {
     ...UNREAD,
     severity: "problem",
-    accept: { flag: true, file: "group", broader: "groups-left-behind", synonyms: ["group-not-ready"] },
+    accept: { flag: true, file: "group", synonyms: ["group-not-ready"] },
     isForFailover: true,
     clearedBy: "translating",
     follows: ["source", "target"],
@@ -51,7 +51,7 @@ export const GROUP_FINDINGS = {
   "group-hidden": {
     ...APPLICATION,
     severity: "risk",
-    accept: { flag: true, file: "group", broader: "groups-left-behind" },
+    accept: { flag: true, file: "group" },
     followsDenial: true,
     hidesSubject: true,
     headline: ({ groups, source }) => `the mirror may not describe ${groups} on "${source}"`,
@@ -62,7 +62,7 @@ export const GROUP_FINDINGS = {
   "groups-not-synced": {
     ...APPLICATION,
     severity: "risk",
-    accept: { flag: true, file: false, broader: "groups-left-behind" },
+    accept: { flag: true, file: false },
     headline: ({ target }) => `group offsets are not synced to "${target}"`,
     remedy: "Set offset.map.enabled: true and sync.group.offsets.enabled: true",
     about:
@@ -91,28 +91,25 @@ export const GROUP_FINDINGS = {
   },
   "group-only-on-target": {
     ...DELETION,
-    severity: "risk",
+    severity: "warning",
     accept: { flag: true, file: "group" },
     isForFailover: true,
-    isChosen: true,
     followsRecreation: true,
     about:
       "A group without members has offsets in a mirrored topic on the target, but does not exist on the source. If you deleted it so that its application starts over, it would skip records after a failover, so delete its offsets on the target with the printed command. If its application consumes only on the target, add it to `groups.exclude`."
   },
   "group-reads-deleted": {
     ...APPLICATION,
-    severity: "risk",
+    severity: "warning",
     accept: { flag: true, file: "group" },
     clearedBy: "stopping",
-    isChosen: true,
     about:
       "The source has deleted records that a group has not read, and the topic's retention does not explain that. Usually someone purged them with DeleteRecords, which onceover does not mirror. On the source the group would never get them, but on the target it would. The printed commands move it past them, before or after the failover, while it has no members on the target. If the source's log was also truncated, those commands may skip records that it has lost by accident, so the finding first advises to leave the group where it is. For a share group, use the `kafka-share-groups.sh` of Kafka 4.4 or later."
   },
   "group-reads-aborted": {
     ...APPLICATION,
-    severity: "risk",
+    severity: "warning",
     accept: { flag: true, file: "group" },
-    isChosen: true,
     about:
       "A group has yet to pass records of an aborted transaction on the target, which a mirror process has usually left when it died. A consumer with `read_uncommitted` reads them, and then their committed copies too. onceover cannot see a consumer's `isolation.level`. Set it to `read_committed`, or let the group catch up on the source before it moves."
   },
@@ -143,16 +140,15 @@ export const GROUP_FINDINGS = {
   },
   "group-config-differs": {
     ...APPLICATION,
-    severity: "risk",
+    severity: "warning",
     accept: { flag: true, file: "group" },
-    isChosen: true,
     about:
       "A group has a config on the source, such as `share.auto.offset.reset`, that has another value on the target. Group configs stay with their cluster, so the application would behave differently after a failover, and a share group may skip the first records of a new topic. Copy them with the printed command. If the target rejects a value, raise the limit in its broker configs first."
   },
   "group-dead-letters-differ": {
     ...APPLICATION,
     severity: "risk",
-    accept: { flag: true, file: "group", broader: "group-config-differs", synonyms: ["group-config-differs"] },
+    accept: { flag: true, file: "group", synonyms: ["group-config-differs"] },
     headline: ({ groups, target }) => `records that ${groups} would reject on "${target}" miss their dead-letter topic`,
     remedy: "Give the group its dead-letter configs on the standby, with kafka-configs.sh",
     acceptableIf: "the application can do without those records",
@@ -188,10 +184,9 @@ export const GROUP_FINDINGS = {
   },
   "unread-deleted": {
     ...APPLICATION,
-    severity: "risk",
-    accept: { flag: true, file: "missing-records", broader: "unread-records" },
+    severity: "warning",
+    accept: { flag: true, file: "missing-records" },
     clearedBy: "reading",
-    isChosen: true,
     about:
       "A group has not read old records that the target lacks, and one of three facts makes that a warning instead of `unread-records`. The source has deleted some of the group's unread records too, as happens to an abandoned group. Or an earlier move has put the group at the start of the source's log, and it has not run there. In both cases, the topic must have only `copy-starts-later` for the missing records, and they must not precede the flow's start. Or, in a failback, the target had deleted them while it was the primary, and keeps records as long as the source does. A raised retention counts from the next config sync, or at once if the topic is paused. If the application needs the records, let the group read them on the source first. `promote --wait` warns before it waits for the clients."
   },
@@ -204,7 +199,7 @@ export const GROUP_FINDINGS = {
   "unread-before-start": {
     ...APPLICATION,
     severity: "risk",
-    accept: { flag: true, file: "missing-records", broader: "unread-records" },
+    accept: { flag: true, file: "missing-records" },
     followsRecreation: true,
     headline: ({ groups, target }) => `${groups} would skip records that only "${target}" has`,
     remedy: "Let the application read them on the standby first",
@@ -235,7 +230,7 @@ export const GROUP_FINDINGS = {
   "group-unverified": {
     ...APPLICATION,
     severity: "risk",
-    accept: { flag: true, file: "group", broader: "group-ahead" },
+    accept: { flag: true, file: "group" },
     headline: ({ groups, target }) => `the offsets of ${groups} on "${target}" could not be verified`,
     remedy: "Let the group catch up on the primary first",
     acceptableIf: "an earlier mirror has synced those offsets, and the group was not reset since",

@@ -14,8 +14,7 @@ export const GUARD_FINDINGS = {
   },
   "duplicates-possible": {
     ...RUN,
-    severity: "risk",
-    isChosen: true,
+    severity: "warning",
     about:
       "The flow is new to a topic whose target topic has copies of the source's records. It goes on because the file allows that, and may duplicate them."
   },
@@ -31,8 +30,7 @@ export const GUARD_FINDINGS = {
   },
   "target-not-owned": {
     ...RUN,
-    severity: "risk",
-    isChosen: true,
+    severity: "warning",
     about:
       "Others use the target topic, and the flow has `on.target.in.use: continue`. It appends records, but changes nothing else, so the topic's groups cannot fail over."
   },
@@ -104,15 +102,13 @@ export const GUARD_FINDINGS = {
   },
   "start-ignored": {
     ...RUN,
-    severity: "risk",
-    isChosen: true,
+    severity: "warning",
     about:
       "The flow has a new group and a start other than `earliest`, but it keeps the start that it stored when it first saw each topic. To skip a backlog, give the flow both a new `name` and a new `group.id`."
   },
   "start-ambiguous": {
     ...RUN,
-    severity: "risk",
-    isChosen: true,
+    severity: "warning",
     about:
       "Two keys of `topic.start` give a new topic different starts. The first one applies, but Helm and other tools sort the keys of a map, so that may not be the one that you wrote first. Give the topic a key that is its name, which wins over every pattern, or use patterns that do not overlap. If the flow has already stored a start that is too late, `onceover replay` mirrors the earlier records."
   },
@@ -124,8 +120,7 @@ export const GUARD_FINDINGS = {
   },
   "topics-merged": {
     ...RUN,
-    severity: "risk",
-    isChosen: true,
+    severity: "warning",
     about:
       "Several source topics go to one target topic. It [keeps records as long as any of them](mirrored.md#a-topic-with-several-sources), and otherwise gets only the configs that they agree on. Set and pin the others yourself."
   },
@@ -143,15 +138,13 @@ export const GUARD_FINDINGS = {
   },
   "order-not-kept": {
     ...RUN,
-    severity: "risk",
-    isChosen: true,
+    severity: "warning",
     about:
       "The flow can reorder the records of a partition. In a compacted topic, a key can then end with an old value."
   },
   "timestamps-not-kept": {
     ...RUN,
-    severity: "risk",
-    isChosen: true,
+    severity: "warning",
     about:
       "A target topic overwrites timestamps, or rejects some that its source topic accepts. A rejected record blocks its partition. Change the config on the target."
   },
@@ -163,8 +156,7 @@ export const GUARD_FINDINGS = {
   },
   "two-way-groups": {
     ...RUN,
-    severity: "risk",
-    isChosen: true,
+    severity: "warning",
     about:
       "Group offsets are not synced for topics that are mirrored both ways. After a failover, reset their groups by timestamp."
   },
@@ -177,16 +169,14 @@ export const GUARD_FINDINGS = {
   },
   "pattern-unused": {
     ...RUN,
-    severity: "risk",
-    isChosen: true,
+    severity: "warning",
     about:
       "An entry of `topics` or `topics.exclude` has no effect. Correct or remove it, unless it is meant for future topics."
   },
   "weak-durability": {
     ...RUN,
-    severity: "risk",
+    severity: "warning",
     // After `reverse`, the flow writes the teams' own topics, which often have Kafka's default min.insync.replicas.
-    isChosen: true,
     about:
       "A topic that the flow writes can lose acknowledged records when a broker fails. The printed commands add replicas or change its configs."
   }

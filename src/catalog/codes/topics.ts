@@ -46,7 +46,7 @@ export const TOPIC_FINDINGS = {
   "not-compared": {
     ...UNREAD,
     severity: "problem",
-    accept: { flag: true, file: false, broader: "differences" },
+    accept: { flag: true, file: false },
     follows: ["source", "target"],
     isOnlyInCommands: true,
     about:
@@ -56,7 +56,7 @@ export const TOPIC_FINDINGS = {
     ...DAMAGE,
     lacks: "some",
     severity: "problem",
-    accept: { flag: true, file: "missing-records", broader: "differences" },
+    accept: { flag: true, file: "missing-records" },
     headline: ({ target, topics }) => `"${target}" has deleted records of ${topics}`,
     remedy: KEEP_COPY,
     about:
@@ -66,7 +66,7 @@ export const TOPIC_FINDINGS = {
     ...DAMAGE,
     lacks: "possibly",
     severity: "problem",
-    accept: { flag: true, file: "missing-records", broader: "differences" },
+    accept: { flag: true, file: "missing-records" },
     headline: ({ target, topics }) => `the copy of ${topics} on "${target}" may be damaged`,
     remedy: KEEP_COPY,
     about:
@@ -74,9 +74,8 @@ export const TOPIC_FINDINGS = {
   },
   "copy-has-duplicates": {
     ...DAMAGE,
-    severity: "risk",
+    severity: "warning",
     accept: { flag: false, file: false },
-    isChosen: true,
     about:
       "A replay has appended records that the target topic already had. Synced groups resume among the new copies, but a group that starts at the earliest offset reads both. Wait until the earlier copies expire, or [replace the copy](../guides/operating.md#replace-a-damaged-copy) before the failover."
   },
@@ -92,26 +91,23 @@ export const TOPIC_FINDINGS = {
   "records-left-out": {
     ...STATE,
     lacks: "some",
-    severity: "risk",
+    severity: "warning",
     accept: { flag: false, file: "missing-records" },
-    isChosen: true,
     about:
       "The flow has dead-lettered or skipped records that the source still has, so applications will not find them on the target. Fix their cause, and run `replay --dead-letters` before the failover. `verify` lists them. A topic needs attention once a process has left out ten of its records, or three if those are most of them, and until none has been left out for ten minutes."
   },
   "copy-starts-later": {
     ...STATE,
-    severity: "risk",
+    severity: "warning",
     accept: { flag: false, file: "missing-records" },
-    isChosen: true,
     isStanding: true,
     about:
       "The source still keeps old records that the target lacks, so an application that reads from the beginning gets fewer records after a failover. The message gives the reason. The records precede the flow's start, the copy is meant to have a shorter retention, its readable records fill its `retention.bytes` or its size is unknown, they had expired before a retention was raised, they were deleted before the cluster became the standby, or their age is unknown. In a compacted topic, the target also lacks each key that was not written again. Records that are older than the source's own `retention.ms` do not count. If an application needs them, the printed replay mirrors them again, but duplicates the others. A replay is not possible with equal offsets, or for records from before a `reverse`. Only a [new copy](../guides/operating.md#replace-a-damaged-copy) gets those. A large copy's readable bytes are estimated from samples, so a deletion of less than a tenth of it can pass for its size limit."
   },
   "copy-starts-earlier": {
     ...APPLICATION,
-    severity: "risk",
+    severity: "warning",
     accept: { flag: false, file: "topic" },
-    isChosen: true,
     isStanding: true,
     about:
       "The source has deleted records that are not yet as old as its `retention.ms`, and the target still has them. Usually a team or Kafka Streams has purged the topic, which onceover does not mirror, or the topic has reached its `retention.bytes`. A new consumer would read them after a failover. If the purge was an accident, the copy is the only place that has them. Otherwise leave them, or delete them on the target too. A compacted topic gets [`keys-not-compared`](#keys-not-compared) instead, if its keys can be compared."
@@ -119,7 +115,7 @@ export const TOPIC_FINDINGS = {
   "contents-differ": {
     ...STATE,
     severity: "problem",
-    accept: { flag: true, file: "topic", broader: "differences" },
+    accept: { flag: true, file: "topic" },
     isOnlyInCommands: true,
     about:
       "Every record has one copy with its key and timestamp, but some values or headers are not what the flow's transforms return today. The usual cause is a transform that was changed after those records were mirrored. Accepting this finding hides no lost or duplicated record, because those are reported as `differences`."
@@ -135,8 +131,7 @@ export const TOPIC_FINDINGS = {
   },
   "source-gap-passed": {
     ...STATE,
-    severity: "risk",
-    isChosen: true,
+    severity: "warning",
     accept: { flag: false, file: "missing-records" },
     about:
       "The flow has continued after a source gap, so the target may lack those records. The finding names the topic's latest gap, and stays until the topic has failed over."
@@ -192,7 +187,7 @@ export const TOPIC_FINDINGS = {
     ...STATE,
     lacks: "possibly",
     severity: "risk",
-    accept: { flag: true, file: "missing-records", broader: "source-topic-hidden" },
+    accept: { flag: true, file: "missing-records" },
     headline: ({ source, topics }) => `"${source}" may hide ${topics} from the mirror`,
     remedy: "Let the mirror DESCRIBE those topics, or add them to topics.exclude",
     about:

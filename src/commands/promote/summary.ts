@@ -116,7 +116,7 @@ const summarizeFindings = (promotion: Promotion, outcome: PromotionOutcome) => {
     problems,
     warnings: [...warnings, ...earlier.warnings],
     findingDetails: [...findingDetails, ...earlier.findingDetails],
-    findings: [...new Set(accepting.map(({ code }) => CATALOG[code].accept?.broader ?? code))]
+    findings: [...new Set(accepting.map(({ code }) => code))]
   }
 }
 

@@ -34,18 +34,17 @@ const judge = (
   const { code, severity, subject } = finding
   // As a note, it stays visible everywhere, and nothing counts it as open.
   if (isAccepted(accepted, code, subject)) return { ...finding, severity: "note", outcome: "allowed", allow: BY_FILE }
-  const { accept, isChosen = false, kind, leavesReady = false } = CATALOG[code]
+  const { accept, kind, leavesReady = false } = CATALOG[code]
   const isAcceptable = accept?.flag === true && !isAllowUseless
-  const given = isAcceptable ? allowed.find((one) => one === code || one === accept.broader) : undefined
-  if (given !== undefined) return { ...finding, outcome: "allowed", allow: given }
-  const isTolerated = leavesReady ? isForReadiness : isChosen
+  if (isAcceptable && allowed.includes(code)) return { ...finding, outcome: "allowed", allow: code }
+  const isTolerated = leavesReady && isForReadiness
   const stops = isForced
     ? kind === "failure"
     : severity === "problem" || (severity === "risk" && isStrict && !isTolerated)
   return { ...finding, outcome: stops ? "stops" : "reported", allow: isAcceptable ? code : null }
 }
 
-const RANKS: Readonly<Record<Severity, number>> = { problem: 0, risk: 1, note: 2 }
+const RANKS: Readonly<Record<Severity, number>> = { problem: 0, risk: 1, warning: 2, note: 3 }
 
 /** The most severe first. */
 export const compareSeverity = (a: Pick<Finding, "severity">, b: Pick<Finding, "severity">): number =>

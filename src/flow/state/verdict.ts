@@ -1,5 +1,6 @@
 /** The leader's verdict on whether the flow could fail over. Every process and `promote --force` read it. */
 import { Schema } from "effect"
+import { findDefinition } from "../../catalog/catalog.ts"
 import { FindingStatus, GroupLocation, TopicLocation } from "../../metrics/failoverStatus.ts"
 import { type ControlRecords, defineKind, withFlow } from "../control/recordKind.ts"
 
@@ -52,15 +53,25 @@ export const LeaderHeartbeatRecord = defineKind(
   withFlow("flow")
 )
 
+/** The stored format has a warning as a risk, and only the catalog distinguishes the two. */
+const encodeSeverity = (finding: VerdictFinding): VerdictFinding =>
+  finding.severity === "warning" ? { ...finding, severity: "risk" } : finding
+
+const decodeSeverity = (finding: VerdictFinding): VerdictFinding =>
+  finding.severity === "risk" && findDefinition(finding.code)?.severity === "warning"
+    ? { ...finding, severity: "warning" }
+    : finding
+
 type StoredLocations = NonNullable<ReturnType<typeof LocationsRecord.get>>
 
 export const readStoredVerdict = (records: ControlRecords) => ({
   findHeartbeat: (): LeaderHeartbeat | undefined => LeaderHeartbeatRecord.get(records, []),
-  listFindings: (): ReadonlyArray<VerdictFinding> => VerdictRecord.get(records, []) ?? [],
+  listFindings: (): ReadonlyArray<VerdictFinding> => VerdictRecord.get(records, [])?.map(decodeSeverity) ?? [],
   readLocations: (): StoredLocations => LocationsRecord.get(records, []) ?? { topics: [], groups: [] }
 })
 
-export const planVerdict = (findings: ReadonlyArray<VerdictFinding>) => VerdictRecord.make([], findings)
+export const planVerdict = (findings: ReadonlyArray<VerdictFinding>) =>
+  VerdictRecord.make([], findings.map(encodeSeverity))
 
 export const planLocations = (locations: StoredLocations) => LocationsRecord.make([], locations)
 

@@ -120,7 +120,7 @@ const FAILOVER_CHECK: ProblemOwner = {
 /** A finding is a problem if it would stop `promote`. A growing count of records does not make it another cause. */
 export const toFailoverProblem = (finding: FailoverStatus["findings"][number]): FlowProblem => {
   const { cause, code, outcome, severity, subject } = finding
-  const judged = outcome === "stops" ? "problem" : severity === "note" ? "note" : "risk"
+  const judged = outcome === "stops" ? "problem" : severity === "problem" ? "risk" : severity
   return {
     ...finding,
     severity: judged,

@@ -67,8 +67,10 @@ export const isNote = ({ severity }: FlowProblem): boolean => severity === "note
  * Whether someone should act. The headline and monitoring both go by this. A warning about what the file or a team
  * has chosen never ends, and neither would its alert.
  */
-export const needsAttention = (problem: FlowProblem): boolean =>
-  !isNote(problem) && problem.raisesNoAlert !== true && findDefinition(problem.code ?? "")?.isChosen !== true
+export const needsAttention = (problem: FlowProblem): boolean => {
+  const { raisesNoAlert = problem.raisesNoAlert, severity } = findDefinition(problem.code ?? "") ?? {}
+  return !isNote(problem) && severity !== "warning" && raisesNoAlert !== true
+}
 
 export const adviceOf = ({ message, remedies = [] }: FlowProblem): Advice => ({ message, remedies })
 

@@ -192,11 +192,11 @@ describe("ACLs on topics", () => {
         >
       } | undefined)
       await waitFor(
-        "the five tasks to have a problem",
+        "the four tasks to have a problem",
         mirror,
         async () => {
           const failing = (await tasks())?.control?.filter(({ state }) => state === "problem").map(({ task }) => task)
-          return failing?.toSorted().join() === "acls,control-topic,groups,offset-map,settings"
+          return failing?.toSorted().join() === "acls,control-topic,groups,settings"
         }
       )
       const found = await tasks()

@@ -229,22 +229,17 @@ groups:
           description: The target lacks the records of that period. /status shows whether the topic is paused, blocked or throttled.
           runbook: docs/guides/troubleshooting.md#tuning
 
-      # One alert for each code, so that silencing one cause hides no other. A process of 0.8.0 or earlier may report no code.
+      # One alert for each code, so that silencing one cause hides no other.
       # Risks count as they do under failover.strict. The codes that are left out never make a flow not ready.
       - alert: OnceoverCannotFailOver
         expr: |
-          (
-            max by (flow, code) (
-              onceover_failover_findings{
-                severity=~"problem|risk",
-                code!~"clients-unknown|copy-has-duplicates|records-left-out",
-                code!~"copy-starts-earlier|copy-starts-later|source-gap-passed|unread-deleted",
-                code!~"group-config-differs|group-only-on-target|group-reads-aborted|group-reads-deleted",
-                code!~"access-too-wide|copy-unprotected|process-stepped-aside"
-              }
-            ) > 0
-              or on (flow) min by (flow) (onceover_failover_ready) == 0
-          ) and on (flow) onceover_failover_ready == 0
+          max by (flow, code) (
+            onceover_failover_findings{
+              severity=~"problem|risk",
+              code!~"access-too-wide|clients-unknown|copy-unprotected|process-stepped-aside"
+            }
+          ) > 0
+            and on (flow) onceover_failover_ready == 0
             unless on (flow) onceover:outage_or_login
         for: 15m
         labels: { severity: warning }
@@ -253,17 +248,10 @@ groups:
           description: onceover status names the topics or groups, and prints the remedy.
           runbook: docs/reference/cli.md#readiness
 
-      # The risks that the alert above does not report. The codes that are left out follow from a team's own choice.
+      # The risks that the alert above does not report. The one that is left out needs no attention before a failover.
       - alert: OnceoverFailoverRisk
         expr: |
-          max by (flow, code) (
-            onceover_failover_findings{
-              severity="risk",
-              code!~"clients-unknown|copy-has-duplicates|records-left-out",
-              code!~"copy-starts-earlier|copy-starts-later|source-gap-passed|unread-deleted",
-              code!~"group-config-differs|group-only-on-target|group-reads-aborted|group-reads-deleted"
-            }
-          ) > 0
+          max by (flow, code) (onceover_failover_findings{severity="risk", code!="clients-unknown"}) > 0
             unless on (flow, code) ALERTS{alertname="OnceoverCannotFailOver",alertstate="firing"}
             unless on (flow) onceover:site
             unless on (flow) onceover:outage_or_login
@@ -277,14 +265,7 @@ groups:
       # A flow with failover.enabled: false has only findings about its copies and its service.
       - alert: OnceoverFinding
         expr: |
-          max by (flow, code) (
-            onceover_failover_findings{
-              severity=~"problem|risk",
-              code!~"clients-unknown|copy-has-duplicates|records-left-out",
-              code!~"copy-starts-earlier|copy-starts-later|source-gap-passed|unread-deleted",
-              code!~"group-config-differs|group-only-on-target|group-reads-aborted|group-reads-deleted"
-            }
-          ) > 0
+          max by (flow, code) (onceover_failover_findings{severity=~"problem|risk"}) > 0
             and on (flow) onceover:site
             unless on (flow) onceover:outage_or_login
         for: 15m

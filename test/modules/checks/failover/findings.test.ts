@@ -94,7 +94,9 @@ it.each([
   ["unread-records", { isForced: true }, "reported"],
   ["group-hidden", {}, "reported"],
   ["group-hidden", { isStrict: true }, "stops"],
-  ["group-hidden", { isStrict: true, allowed: ["groups-left-behind"] }, "allowed"],
+  ["group-hidden", { isStrict: true, allowed: ["group-hidden"] }, "allowed"],
+  ["group-hidden", { isStrict: true, allowed: ["groups-left-behind"] }, "stops"],
+  ["copy-starts-later", { isStrict: true }, "reported"],
   ["consumers-active", { allowed: ["consumers-active"] }, "stops"],
   ["not-fenced", { isStrict: true }, "reported"],
   ["step-failed", { isForced: true }, "stops"]

@@ -24,7 +24,7 @@ const messages =
     }, ["bills"])
       .filter((finding) => finding.severity === severity).map(describeFinding)
 const unknown = messages("problem")
-const warned = messages("risk")
+const warned = messages("warning")
 
 describe("an entry of topics", () => {
   it("causes a warning with the nearest topic if it is a pattern that matches nothing", () => {

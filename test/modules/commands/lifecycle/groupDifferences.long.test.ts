@@ -50,7 +50,7 @@ describe("records that were purged before a group read them", () => {
     inVirtualTime(Effect.gen(function*() {
       const { run, west } = yield* purge()
       const finding = (yield* run("promote")).find("group-reads-deleted", "slow")
-      assert.deepStrictEqual([finding.severity, finding.records, west.unread("slow", "logs")], ["risk", 3, "bcdef"])
+      assert.deepStrictEqual([finding.severity, finding.records, west.unread("slow", "logs")], ["warning", 3, "bcdef"])
       yield* follow(west, finding)
       assert.strictEqual(west.unread("slow", "logs"), "ef")
     })))
@@ -155,7 +155,7 @@ describe("a share group's configs", () => {
       const finding = (yield* run("promote --dry-run")).find("group-config-differs", "workers")
       const option = readOptions(finding, "kafka-configs.sh", west)
       const configs = Object.fromEntries(option("--add-config").split(",").map((pair) => pair.split("=")))
-      assert.deepStrictEqual([finding.severity, option("--entity-type"), configs], ["risk", "groups", CONFIGS])
+      assert.deepStrictEqual([finding.severity, option("--entity-type"), configs], ["warning", "groups", CONFIGS])
       west.configure("group", option("--entity-name"), configs)
       assert.isEmpty(listCodes(yield* run("promote")))
     })))

@@ -80,7 +80,7 @@ describe("what release 0.9.0 has stored about a raised retention", () => {
         yield* log.write([ExpiredEndsRecord.make(["logs", east.state.topics.get("logs").id], [3])])
         west.expireBefore("logs", "b")
         const awaitVerdict = yield* watchVerdict(world)
-        assert.include(findCode(yield* awaitVerdict(true), "copy-starts-later"), { records: 1, severity: "risk" })
+        assert.include(findCode(yield* awaitVerdict(true), "copy-starts-later"), { records: 1, severity: "warning" })
         west.expireBefore("logs", "c")
         assert.strictEqual(findCode(yield* awaitVerdict(false), "copies-deleted").records, 2)
         yield* run("promote", 1)
@@ -127,7 +127,7 @@ describe("a purge", () => {
       yield* world.run("verify --incremental")
       assert.include((yield* world.run("promote")).find("copy-starts-earlier", "logs"), {
         records: 2,
-        severity: "risk"
+        severity: "warning"
       })
     }))
 })
@@ -175,7 +175,7 @@ describe("a standby that is meant to keep less", () => {
       yield* west.consumeThrough("reporting", "logs", "a")
       const refused = yield* run("promote --to east", 1)
       assert.include(refused.find("unread-records", "reporting"), { records: 2, outcome: "stops" })
-      assert.include(refused.find("copy-starts-later", "logs"), { records: 3, severity: "risk" })
+      assert.include(refused.find("copy-starts-later", "logs"), { records: 3, severity: "warning" })
     }))
 })
 

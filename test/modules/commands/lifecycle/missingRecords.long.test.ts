@@ -240,7 +240,7 @@ it("dead-lettered records are a warning, until they are replayed", () =>
     yield* catchUp
     yield* run("verify --incremental")
     const warning = (yield* run("promote --dry-run")).find("records-left-out", "orders")
-    assert.deepInclude(warning, { records: 1, severity: "risk", outcome: "reported" })
+    assert.deepInclude(warning, { records: 1, severity: "warning", outcome: "reported" })
     const awaitVerdict = yield* watchVerdict(world)
     assert.include((yield* awaitVerdict(true)).findings.map(({ message }) => message), warning.message)
 

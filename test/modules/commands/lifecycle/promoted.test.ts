@@ -104,10 +104,11 @@ describe("promote", () => {
         yield* world.catchUp
         if (cause === "deletion") world.west.deleteRecords("orders", 0, 2)
         world.append("orders", 0, "d")
-        const refused = yield* world.promote({ allow: ["differences"] })
+        const allow = [cause === "deletion" ? "copies-deleted" : "differences"]
+        const refused = yield* world.promote({ allow })
         assert.deepInclude(refused.flows[0], { promoted: false, paused: false })
         assert.match(refused.flows[0]!.problems.join(), /^group slow has unread records.*--allow unread-records$/)
-        assert.isTrue((yield* world.promote({ allow: ["differences", "unread-records"] })).ok)
+        assert.isTrue((yield* world.promote({ allow: [...allow, "unread-records"] })).ok)
       })
   )
 

@@ -64,7 +64,7 @@ describe("a purge", () => {
         east.expireBefore("logs", "d")
         for (const line of ["promote", "reverse"]) yield* run(line)
         const warning = (yield* run("promote --to east --dry-run")).find("unread-deleted", "abandoned")
-        assert.include(warning, { records: 2, severity: "risk" })
+        assert.include(warning, { records: 2, severity: "warning" })
         east.expireBefore("logs", "e")
         assert.strictEqual((yield* run("promote --to east", 1)).find("unread-records", "abandoned").records, 1)
       })

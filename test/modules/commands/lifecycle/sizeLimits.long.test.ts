@@ -185,7 +185,7 @@ describe("a group that has not read records which only the source has", () => {
       const world = yield* makeGroupWorld("a")
       yield* Effect.scoped(Effect.flatMap(watchVerdict(world), (awaitVerdict) => awaitVerdict(true)))
       const { find, progress } = yield* world.run("promote --wait 5m")
-      assert.include(find("unread-deleted", "audit"), { records: 3, severity: "risk", outcome: "reported" })
+      assert.include(find("unread-deleted", "audit"), { records: 3, severity: "warning", outcome: "reported" })
       assert.match(progress, /\[unread-deleted\] group audit[^]*waiting for the clients/)
     }))
 

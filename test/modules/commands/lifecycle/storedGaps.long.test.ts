@@ -104,7 +104,7 @@ describe.each([
       assert.isEmpty(yield* listBlocked)
       assert.match((yield* run("verify")).flows[0].warnings.join(), /orders-0: .*offsets 3 to 4/)
       assert.deepInclude((yield* run("promote")).find("source-gap-passed", "orders"), {
-        severity: "risk",
+        severity: "warning",
         outcome: "reported"
       })
     })))

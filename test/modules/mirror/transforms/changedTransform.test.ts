@@ -20,7 +20,7 @@ describe("after a transform was changed", () => {
               .map(({ code, message }) => `${code}: ${message}`).join("\n")
           })
           assert.match(yield* listStops(), /^contents-differ: .*none is lost.*transforms may be the cause$/)
-          for (const allow of ["contents-differ", "differences"]) assert.isEmpty(yield* listStops(allow))
+          assert.isEmpty(yield* listStops("contents-differ"))
 
           for (const value of ["lost", "last"]) {
             world.append("orders", 0, value)

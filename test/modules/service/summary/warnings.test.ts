@@ -23,14 +23,17 @@ const toDocument = (facts: SummaryFacts) => status({ ...facts.flow, summary: sum
 const render = (facts: SummaryFacts) => renderStatus(toDocument(facts), "brief")
 
 describe("a warning", () => {
-  it.each(FINDING_CODES.filter((code) => CATALOG[code].isChosen))("of %s makes no headline", (code) => {
-    const facts = addFindings(WELL, warnOf("logs", 7, code))
-    assert.match(render(facts), /^Every flow is running\./)
-    assert.include(render(facts), `[${code}] logs differs by 7`)
-    assert.notMatch(render(facts), /Keep them|Delete them/)
-    assert.strictEqual(describeOverall(toDocument(facts)).tone, "good")
-    assert.include(summarizeFlow(facts).failover, { severity: "ok", verdict: "ready, with 1 warning" })
-  })
+  it.each(FINDING_CODES.filter((code) => CATALOG[code].severity === "warning" || CATALOG[code].raisesNoAlert))(
+    "of %s makes no headline",
+    (code) => {
+      const facts = addFindings(WELL, warnOf("logs", 7, code))
+      assert.match(render(facts), /^Every flow is running\./)
+      assert.include(render(facts), `[${code}] logs differs by 7`)
+      assert.notMatch(render(facts), /Keep them|Delete them/)
+      assert.strictEqual(describeOverall(toDocument(facts)).tone, "good")
+      assert.include(summarizeFlow(facts).failover, { severity: "ok", verdict: "ready, with 1 warning" })
+    }
+  )
 
   it("is listed once, although a guard's task has it too", () => {
     const finding = warnOf("logs", 7, "weak-durability")

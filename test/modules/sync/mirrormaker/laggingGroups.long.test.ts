@@ -93,7 +93,7 @@ describe("a group that lags among MirrorMaker's copies", () => {
         yield* world.sync("slow", 5, 3)
         world.west.expireBefore("trips", "c")
         yield* world.takeOver
-        assert.isEmpty(listGroupCodes(yield* world.run("promote --dry-run --allow differences")))
+        assert.isEmpty(listGroupCodes(yield* world.run("promote --dry-run --allow copies-deleted")))
       })
   )
 
@@ -228,7 +228,7 @@ describe("a group that lags among copies that a transform has changed", () => {
     "transforms.bare.type": "DropHeaders",
     "transforms.bare.headers": "trace"
   })
-  const PROMOTE = "promote --allow group-rereads --allow differences"
+  const PROMOTE = "promote --allow group-rereads --allow contents-differ"
 
   itVirtual("gets a checkpoint that the timestamps confirm", () =>
     Effect.gen(function*() {

@@ -4,7 +4,7 @@ import { TestClock } from "effect/testing"
 import { applyCheck, readVerdict, toFailoverStatus } from "../../../../../src/checks/failover/readiness/verdict.ts"
 import { VerdictWriter } from "../../../../../src/checks/failover/readiness/verdictWriter.ts"
 import { confirmFindings } from "../../../../../src/checks/failover/readiness/readinessWatch.ts"
-import { VerdictRecord } from "../../../../../src/flow/state/verdict.ts"
+import { planVerdict, VerdictRecord } from "../../../../../src/flow/state/verdict.ts"
 
 const NOWHERE = { topics: [], groups: [] }
 
@@ -105,6 +105,13 @@ it("a stored finding keeps its cause, and a field that a later release adds to i
   )
   const later = value.replace(`"cause":{`, `"cause":{"rack":"a",`)
   assert.deepStrictEqual(readVerdict(new Map([[key, later]])).findings, [finding])
+})
+
+it("a warning is stored as a risk, and read as a warning", () => {
+  const findings = [{ ...makeFinding("copy-starts-later"), severity: "warning" } as const, makeFinding("access-lost")]
+  const [key, value] = planVerdict(findings)
+  assert.notInclude(value, "warning")
+  assert.deepStrictEqual(readVerdict(new Map([[key, value]])).findings, findings)
 })
 
 describe("a check with a new finding", () => {
