@@ -56,9 +56,8 @@ export const makeFindingsRecords = (
   findings: ReadonlyArray<Finding>
 ): ReadonlyArray<ControlRecord> => {
   const current = new Set(readHistory(records).promotions.values().map(String))
-  const obsolete = PromotionFindingRecord.list(records).filter(([[promotedAt]]) => !current.has(promotedAt))
   return [
-    ...obsolete.map(([key]) => PromotionFindingRecord.tombstone(key)),
+    ...PromotionFindingRecord.tombstonesWhere(records, ([promotedAt]) => !current.has(promotedAt)),
     ...toRecords(String(version), findings)
   ]
 }
@@ -101,7 +100,7 @@ export const planForgottenMoves = (
   records: ControlRecords,
   groups: ReadonlySet<string>
 ): ReadonlyArray<ControlRecord> =>
-  MoveFindingsRecord.list(records).flatMap(([key]) => groups.has(key[0]) ? [MoveFindingsRecord.tombstone(key)] : [])
+  MoveFindingsRecord.tombstonesWhere(records, ([group]) => groups.has(group))
 
 /** They have no remedies, because those were meant for a target without clients. */
 export const listEarlierFindings = ({ promoted, records, scope }: TopicSnapshot): ReadonlyArray<Finding> => {

@@ -53,7 +53,7 @@ export const proposeVersion = (
 
 export const listObsoleteVersions = (records: ControlRecords): ReadonlyArray<ControlRecord> => {
   const { version } = findVersion(records)
-  return VersionRecord.list(records).flatMap(([key]) => Number(key[0]) < version ? [VersionRecord.tombstone(key)] : [])
+  return VersionRecord.tombstonesWhere(records, ([stored]) => Number(stored) < version)
 }
 
 /** The last value of each key, with the ordered records in effect. */

@@ -44,6 +44,11 @@ export const listDefinedKinds = (): ReadonlyArray<DefinedKind> => definedKinds
 export interface RecordKind<Key extends ReadonlyArray<string>, Value> {
   readonly make: (key: Key, value: Value) => readonly [key: string, value: string]
   readonly tombstone: (key: Key) => ControlRecord
+  /** A tombstone for each stored record that passes the test. */
+  readonly tombstonesWhere: (
+    records: ControlRecords,
+    isObsolete: (key: Key, value: Value) => boolean
+  ) => ReadonlyArray<ControlRecord>
   /** Whether an encoded key belongs to this kind. */
   readonly isKey: (key: string) => boolean
   readonly get: (records: ControlRecords, key: Key) => Value | undefined
@@ -90,6 +95,8 @@ export const defineKind = <Key extends ReadonlyArray<string>, Value>(
   const kind: RecordKind<Key, Value> = {
     make: (key, value) => [encodeKey(key), encodeValue(value)],
     tombstone: (key) => [encodeKey(key), null],
+    tombstonesWhere: (records, isObsolete) =>
+      kind.list(records).filter(([key, value]) => isObsolete(key, value)).map(([key]) => kind.tombstone(key)),
     isKey: (key) => key.startsWith(prefix),
     get: (records, key) => {
       const keyText = encodeKey(key)

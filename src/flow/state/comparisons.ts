@@ -1,7 +1,7 @@
 /** How far a copy is known to have its source's tombstones and records. Each kind's comment begins with the parts of its key. */
 import { Schema } from "effect"
 import { json, Offsets, OnePart, Text, TwoParts } from "../control/fields.ts"
-import { type ControlRecord, type ControlRecords, defineKind, withTopic } from "../control/recordKind.ts"
+import { type ControlRecord, type ControlRecords, defineKind, type ValueOf, withTopic } from "../control/recordKind.ts"
 import type { TopicPartition } from "../../kafka/wire/partitionName.ts"
 
 /**
@@ -51,8 +51,8 @@ export const VerifiedPrefixRecord = defineKind(
   withTopic("source topic", 0)
 )
 
-export type VerifiedPrefix = NonNullable<ReturnType<typeof VerifiedPrefixRecord.get>>
-export type TombstoneCheck = NonNullable<ReturnType<typeof TombstoneCheckRecord.get>>
+export type VerifiedPrefix = ValueOf<typeof VerifiedPrefixRecord>
+export type TombstoneCheck = ValueOf<typeof TombstoneCheckRecord>
 
 /** A check from another turn says nothing about this one. */
 export const findTombstoneCheck = (
@@ -78,4 +78,4 @@ export const planVerifiedPrefix = (source: TopicPartition, prefix: VerifiedPrefi
 
 /** Deletes the prefixes of all other source topics. */
 export const planKeptPrefixes = (records: ControlRecords, kept: ReadonlySet<string>): ReadonlyArray<ControlRecord> =>
-  VerifiedPrefixRecord.list(records).flatMap(([key]) => kept.has(key[0]) ? [] : [VerifiedPrefixRecord.tombstone(key)])
+  VerifiedPrefixRecord.tombstonesWhere(records, ([topic]) => !kept.has(topic))

@@ -36,9 +36,7 @@ export const listFinishedCommands = (
     other === id || atMs - (PendingCommandRecord.get(records, [other]) ?? 0) > ABANDONED_MS
   return [
     ...listObsoleteVersions(records),
-    ...PendingCommandRecord.list(records).flatMap(([key]) =>
-      isOver(key[0]) ? [PendingCommandRecord.tombstone(key)] : []
-    ),
-    ...ConfirmationRecord.list(records).flatMap(([key]) => isOver(key[0]) ? [ConfirmationRecord.tombstone(key)] : [])
+    ...PendingCommandRecord.tombstonesWhere(records, ([command]) => isOver(command)),
+    ...ConfirmationRecord.tombstonesWhere(records, ([command]) => isOver(command))
   ]
 }

@@ -1,7 +1,7 @@
 /** The copies of the mirror that a flow has taken over from. Each kind's comment begins with the parts of its key. */
 import { Schema } from "effect"
 import { json, Text, TwoParts } from "../control/fields.ts"
-import { type ControlRecord, type ControlRecords, defineKind, withTopic } from "../control/recordKind.ts"
+import { type ControlRecord, type ControlRecords, defineKind, type ValueOf, withTopic } from "../control/recordKind.ts"
 import type { TopicPartition } from "../../kafka/wire/partitionName.ts"
 
 /**
@@ -35,8 +35,8 @@ export const EarlierCopiesRecord = defineKind(
   withTopic("target topic", 0)
 )
 
-type EarlierRuns = NonNullable<ReturnType<typeof EarlierRunsRecord.get>>
-type EarlierCopies = NonNullable<ReturnType<typeof EarlierCopiesRecord.get>>
+type EarlierRuns = ValueOf<typeof EarlierRunsRecord>
+type EarlierCopies = ValueOf<typeof EarlierCopiesRecord>
 
 const toKey = ({ partition, topic }: TopicPartition) => [topic, String(partition)] as const
 

@@ -1,7 +1,7 @@
 /** Where a flow with `offsets: equal` has begun each copy, and where one has diverged. Each kind's comment begins with the parts of its key. */
 import { Schema } from "effect"
 import { json, Text, TwoParts } from "../control/fields.ts"
-import { type ControlRecord, type ControlRecords, defineKind, withFlow } from "../control/recordKind.ts"
+import { type ControlRecord, type ControlRecords, defineKind, type ValueOf, withFlow } from "../control/recordKind.ts"
 
 /** []: the producer id that all processes share, in decimal. The first process to store one wins. */
 export const EqualProducerRecord = defineKind("equal-producer", Schema.Tuple([]), Text, withFlow("flow"))
@@ -40,7 +40,7 @@ export interface EqualStart extends CopyPartition {
   readonly target: string
 }
 
-type Divergence = NonNullable<ReturnType<typeof DivergedRecord.get>>
+type Divergence = ValueOf<typeof DivergedRecord>
 
 export const readEqualLogs = (records: ControlRecords) => ({
   /** In decimal. */

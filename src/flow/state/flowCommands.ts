@@ -203,7 +203,7 @@ export const planGroupMove = (
 
 /** Ends all moves of these groups. */
 export const planGroupReturn = (records: ControlRecords, groups: ReadonlySet<string>): ReadonlyArray<ControlRecord> =>
-  MovedGroupRecord.list(records).flatMap(([key]) => groups.has(key[0]) ? [MovedGroupRecord.tombstone(key)] : [])
+  MovedGroupRecord.tombstonesWhere(records, ([group]) => groups.has(group))
 
 export const planSkippedRecord = ({ partition, topic, topicId }: SourcePartition, offset: number): ControlRecord =>
   SkipRecord.make([topic, topicId, String(partition), String(offset)], true)
@@ -213,11 +213,8 @@ export const planSkipRemovals = (
   records: ControlRecords,
   reused: ReadonlyArray<ReusedOffsets>
 ): ReadonlyArray<ControlRecord> =>
-  SkipRecord.list(records).flatMap(([key]) => {
-    const [topic, topicId, partition, offset] = key
-    const isReused = reused.some((at) =>
+  SkipRecord.tombstonesWhere(records, ([topic, topicId, partition, offset]) =>
+    reused.some((at) =>
       at.topic === topic && !wasRecreated(topicId, at.topicId) && at.partition === Number(partition) &&
       at.from <= Number(offset)
-    )
-    return isReused ? [SkipRecord.tombstone(key)] : []
-  })
+    ))

@@ -1,15 +1,7 @@
 /** What group sync knows about the applications' groups. Each kind's comment begins with the parts of its key. */
 import { Schema } from "effect"
 import { json, OnePart, Text, TwoParts } from "../control/fields.ts"
-import {
-  type ControlRecord,
-  type ControlRecords,
-  defineKind,
-  type RecordKind,
-  untilDeleted,
-  withFlow,
-  withTopic
-} from "../control/recordKind.ts"
+import { type ControlRecord, type ControlRecords, defineKind, untilDeleted, type ValueOf, withFlow, withTopic } from "../control/recordKind.ts"
 import { partitionNameOf, type TopicPartition } from "../../kafka/wire/partitionName.ts"
 
 /** [group id, target topic]: partitions, each with the source offset that was last synced and its target offset. */
@@ -60,8 +52,8 @@ export const AcceptedOffsetsRecord = defineKind(
 
 type Position = TopicPartition & { readonly offset: number }
 
-export type Committer = NonNullable<ReturnType<typeof GroupCommitterRecord.get>>
-export type LocalVerdict = NonNullable<ReturnType<typeof LocalGroupRecord.get>>
+export type Committer = ValueOf<typeof GroupCommitterRecord>
+export type LocalVerdict = ValueOf<typeof LocalGroupRecord>
 
 /** A group's offset in a target partition, and the source offset that it was translated from. */
 export interface SyncedOffset {
@@ -141,13 +133,6 @@ export const planAcceptance = (group: string, positions: ReadonlyArray<Position>
 export const planKeptGroups = (
   records: ControlRecords,
   kept: Pick<ReadonlySet<string>, "has">
-): ReadonlyArray<ControlRecord> => {
-  const listGone = <Key extends readonly [string, ...ReadonlyArray<string>], Value>(kind: RecordKind<Key, Value>) =>
-    kind.list(records).flatMap(([key]) => kept.has(key[0]) ? [] : [kind.tombstone(key)])
-  return [
-    ...listGone(SyncedOffsetsRecord),
-    ...listGone(AheadGroupRecord),
-    ...listGone(LocalGroupRecord),
-    ...listGone(AcceptedOffsetsRecord)
-  ]
-}
+): ReadonlyArray<ControlRecord> =>
+  [SyncedOffsetsRecord, AheadGroupRecord, LocalGroupRecord, AcceptedOffsetsRecord]
+    .flatMap((kind) => kind.tombstonesWhere(records, ([group]: readonly [string, ...Array<string>]) => !kept.has(group)))

@@ -120,9 +120,7 @@ export const planForgetting = (
   records: ControlRecords,
   isObsolete: (topic: string, id: string) => boolean
 ): ReadonlyArray<ControlRecord> =>
-  [SourceTopicRecord, TargetNamesRecord].flatMap((kind) =>
-    kind.list(records).map(([key]) => key).filter((key) => isObsolete(...key)).map(kind.tombstone)
-  )
+  [SourceTopicRecord, TargetNamesRecord].flatMap((kind) => kind.tombstonesWhere(records, (key) => isObsolete(...key)))
 
 export const isOtherCluster = (records: ControlRecords, sourceId: string): boolean => {
   const stored = listSourceClusters(records)

@@ -1,7 +1,7 @@
 /** How far the source and the dead-letter topic had got. Each kind's comment begins with the parts of its key. */
 import { Schema } from "effect"
 import { json, Offsets, OnePart } from "../control/fields.ts"
-import { type ControlRecord, type ControlRecords, defineKind, withFlow, withTopic } from "../control/recordKind.ts"
+import { type ControlRecord, type ControlRecords, defineKind, type ValueOf, withFlow, withTopic } from "../control/recordKind.ts"
 
 /** [source topic]: each partition's end offset and lag, as last seen before the source went down or the topic was paused. */
 export const SourceEndRecord = defineKind(
@@ -32,8 +32,8 @@ export const DeadLetterStartRecord = defineKind(
   withFlow("topic")
 )
 
-type SourceEnds = NonNullable<ReturnType<typeof SourceEndRecord.get>>
-type DeadLetterStart = NonNullable<ReturnType<typeof DeadLetterStartRecord.get>>
+type SourceEnds = ValueOf<typeof SourceEndRecord>
+type DeadLetterStart = ValueOf<typeof DeadLetterStartRecord>
 
 export const readKnownEnds = (records: ControlRecords) => ({
   ofSource: (topic: string): SourceEnds | undefined => SourceEndRecord.get(records, [topic]),

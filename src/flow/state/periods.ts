@@ -19,6 +19,7 @@ import {
   withTopic
 } from "../control/recordKind.ts"
 import { json, KnownOffsets, Offsets, OnePart, Text, TwoParts } from "../control/fields.ts"
+import type { SourceRef } from "./topicRecords.ts"
 
 /** [process id]: this process runs without the offset map. The value is a heartbeat counter. */
 export const UnmappedProcessRecord = defineKind("unnoted by", OnePart, json(Schema.Number), untilDeleted("process"))
@@ -53,12 +54,7 @@ export interface PeriodEnds {
   readonly unmappedInShareMode: number
 }
 
-interface SourceTopic {
-  readonly source: string
-  readonly sourceId: string
-}
-
-const unmappedEndKey = ({ source, sourceId }: SourceTopic, mode: GroupProtocol) => {
+const unmappedEndKey = ({ source, sourceId }: SourceRef, mode: GroupProtocol) => {
   const topicId = isTopicId(sourceId) ? sourceId : source
   return mode === "share" ? [topicId, mode] as const : [topicId] as const
 }
@@ -70,7 +66,7 @@ export const findUnmappedMode = (records: ControlRecords): GroupProtocol | null 
 }
 
 /** Decodes a topic's records once, and returns the periods by partition. */
-export const readPeriods = (records: ControlRecords, topic: SourceTopic): (partition: number) => PeriodEnds => {
+export const readPeriods = (records: ControlRecords, topic: SourceRef): (partition: number) => PeriodEnds => {
   const readUnmapped = (mode: GroupProtocol) =>
     findUnmappedMode(records) === mode
       ? "open" as const
@@ -115,7 +111,7 @@ export const planUnmappedLeave = (id: string): ControlRecord => UnmappedProcessR
 /** Ends the open period, which is in `mode`, at the source's end offsets. */
 export const planUnmappedEnd = (
   mode: GroupProtocol,
-  topics: ReadonlyArray<SourceTopic & { readonly ends: ReadonlyArray<number | null> }>
+  topics: ReadonlyArray<SourceRef & { readonly ends: ReadonlyArray<number | null> }>
 ): ReadonlyArray<ControlRecord> => [
   ...topics.map((topic) => UnmappedEndRecord.make(unmappedEndKey(topic, mode), topic.ends)),
   UnmappedModeRecord.tombstone([])
@@ -128,7 +124,7 @@ export const findUnorderedPeriod = (records: ControlRecords): string | undefined
 export const planUnorderedPeriod = (id: string): ControlRecord => UnorderedPeriodRecord.make([], id)
 
 export const planUnorderedEnd = (
-  { source, sourceId }: SourceTopic,
+  { source, sourceId }: SourceRef,
   period: string,
   offsets: ReadonlyArray<number>
 ): ControlRecord => UnorderedEndRecord.make([source, sourceId], { period, offsets })

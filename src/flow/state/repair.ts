@@ -10,7 +10,7 @@
  * Earlier releases also stored offsets that were redelivered often.
  */
 import { Schema } from "effect"
-import { type ControlRecord, type ControlRecords, defineKind, withFlow, withTopic } from "../control/recordKind.ts"
+import { type ControlRecord, type ControlRecords, defineKind, type ValueOf, withFlow, withTopic } from "../control/recordKind.ts"
 import { type PartitionById, partitionIndexes, type SourcePartition } from "../../kafka/wire/partitionName.ts"
 import {
   between,
@@ -43,7 +43,7 @@ export const CheckedOffsetsRecord = defineKind(
   withTopic("source topic id", 1)
 )
 
-type CheckedOffsets = NonNullable<ReturnType<typeof CheckedOffsetsRecord.get>>
+type CheckedOffsets = ValueOf<typeof CheckedOffsetsRecord>
 
 /** The share groups whose checked offsets apply. */
 export const listCheckingGroups = (records: ControlRecords): ReadonlyArray<string> =>
@@ -123,11 +123,8 @@ export const planEndOfRedeliveries = (
   records: ControlRecords,
   doneIn: (at: PartitionById) => RangeSet
 ): ReadonlyArray<ControlRecord> =>
-  RedeliveredRecord.list(records).flatMap(([key]) => {
-    const [topicId, partition, first, last] = key
-    const isMirrored = firstUncovered(doneIn({ topicId, partition: Number(partition) }), Number(first)) > Number(last)
-    return isMirrored ? [RedeliveredRecord.tombstone(key)] : []
-  })
+  RedeliveredRecord.tombstonesWhere(records, ([topicId, partition, first, last]) =>
+    firstUncovered(doneIn({ topicId, partition: Number(partition) }), Number(first)) > Number(last))
 
 /** Repair has reported the offsets below this one that it could no longer read. */
 export const findReportedEnd = (records: ControlRecords, { partition, topicId }: PartitionById): number =>

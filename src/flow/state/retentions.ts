@@ -1,7 +1,7 @@
 /** A source topic's earlier retentions (integrity/differences/raises.ts). Each kind's comment begins with the parts of its key. */
 import { Schema } from "effect"
 import { json, Offsets, Text, TwoParts } from "../control/fields.ts"
-import { type ControlRecord, type ControlRecords, defineKind, withTopic } from "../control/recordKind.ts"
+import { type ControlRecord, type ControlRecords, defineKind, type ValueOf, withTopic } from "../control/recordKind.ts"
 import { ExpiredEndsRecord } from "./upgrade.ts"
 
 /** [target topic, source topic id]: the source topic still had these retention configs after it had reached the offsets `ends`. */
@@ -28,8 +28,8 @@ export const RaisedRetentionRecord = defineKind(
   withTopic("source topic id", 1)
 )
 
-export type SeenRetention = NonNullable<ReturnType<typeof SeenRetentionRecord.get>>
-export type StoredRaise = NonNullable<ReturnType<typeof RaisedRetentionRecord.get>>[number]
+export type SeenRetention = ValueOf<typeof SeenRetentionRecord>
+export type StoredRaise = ValueOf<typeof RaisedRetentionRecord>[number]
 
 export interface RouteKey {
   readonly target: string

@@ -56,10 +56,10 @@ export const planEndOfSkips = (
   groupId: string,
   inGroup: GroupStarts
 ): ReadonlyArray<ControlRecord> =>
-  SkipToStartRecord.list(records).flatMap(([[group, topicId], starts]) => {
+  SkipToStartRecord.tombstonesWhere(records, ([group, topicId], starts) => {
     const isPassed = (start: number, partition: number) =>
       start === 0 || inGroup.get(topicId)?.some((at) => at.partition === partition && at.startOffset >= start)
-    return group === groupId && starts.every(isPassed) ? [SkipToStartRecord.tombstone([group, topicId])] : []
+    return group === groupId && starts.every(isPassed)
   })
 
 /** The brokers store a partition's position with its first acknowledgement. Until then it may return to the log start. */
@@ -84,8 +84,6 @@ export const planLedgerGroup = (groupId: string): ControlRecord => LedgerGroupRe
 
 /** Stores the group of a new ledger, and removes the groups stored for an earlier, deleted ledger. */
 export const planFirstLedgerGroup = (records: ControlRecords, groupId: string): ReadonlyArray<ControlRecord> => [
-  ...listLedgerGroups(records).filter((other) => other !== groupId).map((other) =>
-    LedgerGroupRecord.tombstone([other])
-  ),
+  ...LedgerGroupRecord.tombstonesWhere(records, ([other]) => other !== groupId),
   planLedgerGroup(groupId)
 ]

@@ -7,8 +7,7 @@ import { between, type RangeSet, union } from "../../util/offsetRanges.ts"
 import { findOpenings, getTurn } from "./directions.ts"
 import { findReplay, mirroredBefore } from "./replays.ts"
 import { LogStartsRecord, type SourceRef } from "./topicRecords.ts"
-
-const { fromJsonString: json, String: Text } = Schema
+import { json, Text } from "../control/fields.ts"
 
 /**
  * - deleted: the source deleted offsets that the flow had certainly not read.

@@ -2,7 +2,7 @@
 import { Schema } from "effect"
 import { findDefinition } from "../../catalog/catalog.ts"
 import { FindingStatus, GroupLocation, TopicLocation } from "../../metrics/failoverStatus.ts"
-import { type ControlRecords, defineKind, withFlow } from "../control/recordKind.ts"
+import { type ControlRecords, defineKind, type ValueOf, withFlow } from "../control/recordKind.ts"
 
 const NoKey = Schema.Tuple([])
 const { foundAt: _foundAt, remedyLines: _remedyLines, text: _text, ...findingFields } = FindingStatus.fields
@@ -62,7 +62,7 @@ const decodeSeverity = (finding: VerdictFinding): VerdictFinding =>
     ? { ...finding, severity: "warning" }
     : finding
 
-type StoredLocations = NonNullable<ReturnType<typeof LocationsRecord.get>>
+type StoredLocations = ValueOf<typeof LocationsRecord>
 
 export const readStoredVerdict = (records: ControlRecords) => ({
   findHeartbeat: (): LeaderHeartbeat | undefined => LeaderHeartbeatRecord.get(records, []),
