@@ -24,6 +24,7 @@ import { layOutRemedies, toAdviceStatus } from "../flow/findings/remedy.ts"
 import type { Advice } from "../flow/findings/finding.ts"
 import type { AdviceStatus, RemedyLine } from "../metrics/failoverStatus.ts"
 import { indent } from "./table.ts"
+import { groupBy } from "../util/groupBy.ts"
 
 /** The code is any string, because `status` may read a newer service's findings. */
 export type ShownFinding = Omit<JudgedFinding, "code"> & { readonly code: string }
@@ -149,8 +150,7 @@ type JudgedFlow = ClusterAliases & { readonly findingDetails: ReadonlyArray<Show
 export const nameProblems = (flows: ReadonlyArray<JudgedFlow>): ReadonlyArray<string> => {
   const headlines = flows.flatMap((flow) => {
     const stopping = flow.findingDetails.filter(({ outcome }) => outcome === "stops")
-    return [...Map.groupBy(stopping, ({ code, subject }) => `${code} ${subject.kind}`).values()]
-      .flatMap(([first, ...rest]) => first === undefined ? [] : [makeHeadline([first, ...rest], flow)])
+    return groupBy(stopping, ({ code, subject }) => `${code} ${subject.kind}`).map((same) => makeHeadline(same, flow))
   })
   return headlines.length === 0 ? [] : [`Why: ${listFirst([...new Set(headlines)], 2, "; ")}.`]
 }

@@ -106,6 +106,12 @@ export const compilePatterns = (patterns: ReadonlyArray<string>): NameMatcher | 
   return matcher
 }
 
+/** The names that any of the patterns matches. */
+export const selectMatching = (patterns: ReadonlyArray<string>, names: Iterable<string>): ReadonlyArray<string> => {
+  const matcher = compilePatterns(patterns)
+  return [...names].filter((name) => matcher?.test(name) === true)
+}
+
 /** Converts an already validated pattern to JavaScript syntax. */
 export const translatePattern = (pattern: string): string => {
   const parsed = parsePattern(pattern)

@@ -23,7 +23,7 @@ import { findOpenings } from "../flow/state/directions.ts"
 import { firstOffsetToMirror } from "../flow/state/starts.ts"
 
 /** The maps of the copies and of the originals. */
-const listRuns = (snapshot: TranslationSnapshot, request: ResumeRequest): ReadonlyArray<Runs> =>
+export const listRuns = (snapshot: TranslationSnapshot, request: ResumeRequest): ReadonlyArray<Runs> =>
   [findRuns(snapshot, request), ...listOriginals(snapshot, request)].filter((runs) => runs !== undefined)
 
 /**

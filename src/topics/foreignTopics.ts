@@ -11,6 +11,7 @@ import type { ForeignTopic, TargetClaims } from "./claimTargets.ts"
 import { describeConsent, holdsCopies } from "../flow/state/ownership.ts"
 import { PROVENANCE_HEADER } from "./provenanceHeader.ts"
 import type { TopicProblem } from "./selectTopics.ts"
+import { groupBy } from "../util/groupBy.ts"
 
 /** Topics with the same ownership. */
 type SameUse = readonly [ForeignTopic, ...ReadonlyArray<ForeignTopic>]
@@ -19,8 +20,7 @@ const toUseKey = ({ ownership: { by, hasMovedKeys, use, wasSourceUnused } }: For
   `${use} ${wasSourceUnused} ${hasMovedKeys} ${by}`
 
 export const groupByOwnership = (topics: ReadonlyArray<ForeignTopic>): ReadonlyArray<SameUse> =>
-  [...Map.groupBy(topics, toUseKey).values()]
-    .flatMap(([first, ...rest]) => first === undefined ? [] : [[first, ...rest] as const])
+  groupBy(topics, toUseKey)
 
 const listSources = (same: SameUse): ReadonlyArray<string> => same.map(({ topic }) => topic.source)
 

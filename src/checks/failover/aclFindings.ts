@@ -26,8 +26,9 @@ import { copyUnchanged } from "../../sync/acls/fullCopies.ts"
 import type { FlowSide } from "../../sync/acls/principals.ts"
 import { findOriginals } from "../../sync/acls/revokedCopies.ts"
 import { aboutPrincipal, type Finding, makeFinding } from "../../flow/findings/finding.ts"
-import { byPrincipal, type RemedyContext, toClosingSteps, toCommands, toSteps } from "./aclRemedies.ts"
+import { byPrincipal, type RemedyContext, toClosingSteps, toCommands } from "./aclRemedies.ts"
 import { reportSurplus } from "./exposureFindings.ts"
+import { toSteps } from "../../flow/findings/remedy.ts"
 
 export interface AclAssessment extends RemedyContext {
   readonly plan: AclPlan

@@ -3,10 +3,10 @@ import type { Acl, ResourcePattern } from "../../sync/acls/acl.ts"
 import { makeAclCommands } from "../../sync/acls/aclCommands.ts"
 import { makeMirrorAcls, UNKNOWN_PRINCIPAL } from "../../sync/acls/openTarget.ts"
 import { type FlowSide, getPrincipalMapping, listMirrorPrincipals } from "../../sync/acls/principals.ts"
-import { NEXT_STEP, type Remedy } from "../../flow/findings/finding.ts"
+import type { Remedy } from "../../flow/findings/finding.ts"
 import type { AccessSnapshot } from "./access.ts"
 import { toClusterAddress } from "../../flow/findings/adminCommand.ts"
-import { inOrder } from "../../flow/findings/remedy.ts"
+import { toSteps } from "../../flow/findings/remedy.ts"
 
 export type RemedyContext = Pick<AccessSnapshot, "config" | "flow">
 
@@ -26,10 +26,6 @@ export const toCommands = (
   const named = acls.map((acl) => ({ ...acl, principal: toSource.get(acl.principal) ?? acl.principal }))
   return makeAclCommands(toClusterAddress(config, flow[side]), action, named)
 }
-
-/** One remedy that takes several commands. */
-export const toSteps = (text: string, commands: ReturnType<typeof toCommands>): ReadonlyArray<Remedy> =>
-  inOrder(...commands.map((command, n) => ({ text: n === 0 ? text : NEXT_STEP, command })))
 
 /** The commands that give open resources of the target their first ACL, which must be the mirror's own, and then `rest`. */
 export const toClosingSteps = (

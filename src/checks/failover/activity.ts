@@ -30,6 +30,11 @@ export const findActiveGroups = (
     )
 }
 
+export const keepOffsetsIn = (group: ListedGroup, topics: ReadonlySet<string>): ListedGroup => ({
+  ...group,
+  positions: group.positions?.filter(({ topic }) => topics.has(topic)) ?? null
+})
+
 /** The groups that move, with only those of their offsets that do. */
 export const listMovingGroups = (
   snapshot: TopicSnapshot,
@@ -37,9 +42,7 @@ export const listMovingGroups = (
 ): ReadonlyArray<ListedGroup> => {
   const topics = new Set(toNames(snapshot.pending))
   return listAffectedGroups(snapshot, groups).filter(({ exclusion }) => exclusion === null).map((group) =>
-    snapshot.scope.groups.has(group.id)
-      ? group
-      : { ...group, positions: group.positions?.filter(({ topic }) => topics.has(topic)) ?? null }
+    snapshot.scope.groups.has(group.id) ? group : keepOffsetsIn(group, topics)
   )
 }
 

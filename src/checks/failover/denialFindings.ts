@@ -16,8 +16,9 @@ import {
   type Remedy
 } from "../../flow/findings/finding.ts"
 import { listFirst } from "../../util/text.ts"
-import { type RemedyContext, REMOVE_DENY, toSteps } from "./aclRemedies.ts"
+import { type RemedyContext, REMOVE_DENY } from "./aclRemedies.ts"
 import type { MirrorDenial, MirrorDenials } from "./denials.ts"
+import { toSteps } from "../../flow/findings/remedy.ts"
 
 type Denials = ReadonlyArray<MirrorDenial>
 

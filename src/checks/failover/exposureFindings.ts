@@ -8,7 +8,8 @@ import { describeUnprotected, listUnprotected, toTargetPattern } from "../../syn
 import { listSurplusAllows } from "../../sync/acls/surplusAccess.ts"
 import { aboutFlow, aboutPrincipal, type Finding, makeFinding } from "../../flow/findings/finding.ts"
 import type { AccessSnapshot, ComparedAcls } from "./access.ts"
-import { type RemedyContext, toClosingSteps, toCommands, toSteps } from "./aclRemedies.ts"
+import { type RemedyContext, toClosingSteps, toCommands } from "./aclRemedies.ts"
+import { toSteps } from "../../flow/findings/remedy.ts"
 
 const findWithoutAuthorizer = (
   { flow, topics }: AccessSnapshot,

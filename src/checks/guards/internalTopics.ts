@@ -9,18 +9,10 @@ import { Effect } from "effect"
 import { offsetModeOf } from "../../config/offsetMode.ts"
 import type { ResolvedFlow } from "../../config/types.ts"
 import { makeAdminCommand } from "../../flow/findings/adminCommand.ts"
-import type { CommandWords } from "../../flow/findings/commandText.ts"
 import { CONTROL_CONFIGS, controlTopicName } from "../../flow/control/controlLog.ts"
 import { FlowStopped } from "../../flow/errors.ts"
-import {
-  aboutFlow,
-  describeForLog,
-  type Finding,
-  makeFinding,
-  NEXT_STEP,
-  type Remedy
-} from "../../flow/findings/finding.ts"
-import { inOrder } from "../../flow/findings/remedy.ts"
+import { aboutFlow, describeForLog, type Finding, makeFinding } from "../../flow/findings/finding.ts"
+import { toSteps } from "../../flow/findings/remedy.ts"
 import { judgeForRun } from "../../flow/findings/verdict.ts"
 import {
   correctConfigs,
@@ -100,9 +92,6 @@ export const readUnsafeConfigs = (admin: Cluster, flow: ResolvedFlow): Effect.Ef
   )
 
 const toAssignment = ({ name, value }: TopicConfig): string => `${name}=${value}`
-
-const toSteps = (purpose: string, commands: ReadonlyArray<CommandWords>): ReadonlyArray<Remedy> =>
-  inOrder(...commands.map((command, n) => ({ text: n === 0 ? purpose : NEXT_STEP, command })))
 
 const makeAlterCommand = (address: ClusterAddress, topic: string, configs: ReadonlyArray<TopicConfig>) =>
   makeAdminCommand("kafka-configs.sh", address, {

@@ -13,8 +13,7 @@ import type { BindingName } from "../../txn/binding.ts"
 import { ADVISORY, type Guard, NO_FINDINGS } from "./guard.ts"
 import { aboutFlow, aboutTopic, type Finding, makeFinding, makeFindings } from "../../flow/findings/finding.ts"
 import { USE_CONSUMER_MODE } from "../../flow/requirements.ts"
-
-const CLEANUP_POLICY = "cleanup.policy"
+import { CLEANUP_POLICY } from "../../topics/topicLimits.ts"
 
 const isCompacted = (config: TopicConfigResult | undefined): boolean =>
   config?.ok === true &&

@@ -19,6 +19,7 @@ import type { MirroredTopic } from "../../topics/selectTopics.ts"
 import { FUTURE_LIMIT, PAST_LIMIT, UNLIMITED } from "../../topics/topicLimits.ts"
 import type { Facts } from "./facts.ts"
 import { readHistory } from "../../flow/state/topicHistory.ts"
+import { groupBy } from "../../util/groupBy.ts"
 
 const LIMITS = [FUTURE_LIMIT, PAST_LIMIT] as const
 const DEFAULT_FUTURE_LIMIT = "3600000"
@@ -121,10 +122,9 @@ export const timestampLimits: Guard = {
       const found = compareTimestampConfigs(valuesOf(source.settings), target, address, (name) => isSynced(topic, name))
       return found.map((one) => ({ ...one, name: topic.target }))
     })
-    const findings = [...Map.groupBy(differences, ({ message }) => message).values()].flatMap(([first, ...more]) => {
-      if (first === undefined) return []
+    const findings = groupBy(differences, ({ message }) => message).map(([first, ...more]) => {
       const message = `topic ${first.name}${more.length === 0 ? "" : ` (and ${more.length} more)`} ${first.message}`
-      return [makeFinding(first.code, aboutFlow(facts.flow.name), message, { remedies: first.remedies })]
+      return makeFinding(first.code, aboutFlow(facts.flow.name), message, { remedies: first.remedies })
     })
     return { findings: [...findings, ...findBothAppending(facts, sourceConfigs, targetConfigs)] }
   })

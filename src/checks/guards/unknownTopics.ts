@@ -8,7 +8,7 @@
 import { Effect } from "effect"
 import { DEFAULT_EXCLUDES } from "../../config/flowSettings.ts"
 import { nearest } from "../../config/nearest.ts"
-import { compilePatterns } from "../../config/pattern.ts"
+import { selectMatching } from "../../config/pattern.ts"
 import type { ResolvedFlow } from "../../config/types.ts"
 import type { Cluster } from "../../kafka/wire/cluster.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
@@ -79,11 +79,6 @@ export interface TopicSearch {
   readonly matching: number
 }
 
-const filterMatching = (pattern: string, names: Iterable<string>): ReadonlyArray<string> => {
-  const matcher = compilePatterns([pattern])
-  return [...names].filter((name) => matcher?.test(name) === true)
-}
-
 /** Splits a|b into a and b, so that one alternative does not hide a typo in another. */
 const splitAlternatives = (pattern: string): ReadonlyArray<string> =>
   /[([]|\\[|\\]/.test(pattern) ? [pattern] : pattern.split("|").filter((part) => part !== "")
@@ -105,7 +100,7 @@ const describeUnmatched = (pattern: string, source: string, candidates: Readonly
   const problem = describeImpossible("topics", pattern) ??
     `no topic that the mirror may describe on "${source}" matches "${pattern}" in topics`
   const fromGlob = pattern.replaceAll(/(?<=[\w-])\*/g, ".*")
-  const [globMatch] = fromGlob === pattern ? [] : filterMatching(fromGlob, candidates)
+  const [globMatch] = fromGlob === pattern ? [] : selectMatching([fromGlob], candidates)
   if (globMatch !== undefined) {
     return `${problem}; the nearest topic is ${globMatch}. Patterns are regular expressions: write ${fromGlob}`
   }
@@ -128,7 +123,7 @@ const findLeftOut = (flow: TopicSearch["flow"], name: string): ReadonlyArray<Fin
     return [makeFinding("pattern-unused", aboutTopic(name), `${subject}: only brokers can write it`, { remedies })]
   }
   const needsMapping = isInternal(name, flow.replicationPolicySeparator) && !flow.topicMapping.has(name)
-  const excluding = flow.topicsExclude.filter((pattern) => filterMatching(pattern, [name]).length > 0)
+  const excluding = flow.topicsExclude.filter((pattern) => selectMatching([pattern], [name]).length > 0)
   const others = flow.topicsExclude.filter((pattern) => !excluding.includes(pattern))
   const steps = [
     ...needsMapping ? [`add "${name}: TARGET_NAME" to topic.mapping`] : [],
@@ -152,7 +147,7 @@ export const matchTopics = (
   const names = [...onSource, ...onTarget]
   const candidates = [...onSource].filter((name) => !name.startsWith("__")).toSorted()
   const entries = [...new Set(topics.flatMap(splitAlternatives))]
-  const unmatched = entries.filter((entry) => filterMatching(entry, names).length === 0)
+  const unmatched = entries.filter((entry) => selectMatching([entry], names).length === 0)
   const mirrorsNothing = matching === 0 && unmatched.length === entries.length
   const findings = unmatched.map((entry): Finding => {
     const code = mirrorsNothing || (NAME.test(entry) && topics.includes(entry))

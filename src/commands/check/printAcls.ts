@@ -9,6 +9,7 @@ import { type CommandWords, formatWords } from "../../flow/findings/commandText.
 import { coversNames } from "../../sync/acls/namePatterns.ts"
 import { listRequiredGrants, type MirrorGrant } from "../session/preview/requiredAcls.ts"
 import { makeAdminCommand, toClusterAddress } from "../../flow/findings/adminCommand.ts"
+import { groupByFields } from "../../util/groupBy.ts"
 
 /** Allows each operation on each name. */
 export interface PrintedGrant extends Pick<MirrorGrant, "cluster" | "principal" | "resource"> {
@@ -30,9 +31,6 @@ const IMPLIED: Readonly<Record<string, string>> = {
   ALTER: "DESCRIBE",
   ALTER_CONFIGS: "DESCRIBE_CONFIGS"
 }
-
-const groupByFields = <A>(items: ReadonlyArray<A>, select: (item: A) => ReadonlyArray<unknown>) =>
-  [...Map.groupBy(items, (item) => JSON.stringify(select(item))).values()] as Array<[A, ...Array<A>]>
 
 const implies = (wide: MirrorGrant, narrow: MirrorGrant): boolean =>
   coversNames(wide, narrow) && (wide.operation === narrow.operation || IMPLIED[wide.operation] === narrow.operation)

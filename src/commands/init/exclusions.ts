@@ -2,7 +2,7 @@
 import { Effect } from "effect"
 import { REGISTRY_TOPIC } from "../../catalog/codes/topics.ts"
 import { listAllGroups } from "../../kafka/admin/groups.ts"
-import { compilePatterns } from "../../config/pattern.ts"
+import { compilePatterns, selectMatching } from "../../config/pattern.ts"
 import type { ResolvedFlow } from "../../config/types.ts"
 import type { MirroredTopic } from "../../topics/selectTopics.ts"
 import { listTopics } from "../../util/plural.ts"
@@ -48,11 +48,6 @@ export interface TopicExclusion {
   readonly topics: ReadonlyArray<string>
   /** Follows "because", and ends with what to do. */
   readonly reason: string
-}
-
-const selectMatching = (patterns: ReadonlyArray<string>, names: ReadonlyArray<string>): ReadonlyArray<string> => {
-  const matcher = compilePatterns(patterns)
-  return names.filter((name) => matcher?.test(name))
 }
 
 export const isPlatformTopic = (name: string): boolean => PLATFORM_MATCHER?.test(name) === true

@@ -24,6 +24,7 @@ import type { Promotion, Stage } from "./promotion.ts"
 import type { CommandRun } from "../session/context.ts"
 import { comparesContents } from "../verify/repeatable.ts"
 import { drain } from "../session/send/drain.ts"
+import { sumBy } from "../../util/sum.ts"
 
 const isComparedTopic = ({ records, subject }: Finding): boolean => subject.kind === "topic" && records !== null
 
@@ -31,7 +32,7 @@ const listOfTopic = (verified: VerifiedFlow | null, topic: string): ReadonlyArra
   verified?.partitions.filter(({ sourceTopics }) => sourceTopics.includes(topic)) ?? []
 
 const countOthers = (partitions: ReadonlyArray<VerifiedPartition>): number =>
-  sumOf(partitions, ({ explained }) => explained.otherWriters)
+  sumBy(partitions, ({ explained }) => explained.otherWriters)
 
 /**
  * After a transform has changed, its earlier results differ from today's, and an operator may accept that without accepting lost
@@ -72,9 +73,6 @@ const separateChangedContents = Effect.fnUntraced(
 /** Every process of the flow reads what is stored, so a long `--wait` stores its comparisons rarely. */
 const STORE_EVERY_MS = 600_000
 
-const sumOf = (partitions: ReadonlyArray<VerifiedPartition>, count: (partition: VerifiedPartition) => number): number =>
-  partitions.reduce((sum, partition) => sum + count(partition), 0)
-
 const groupByTopic = (partitions: ReadonlyArray<VerifiedPartition>) => {
   const byTopic = new Map<string, ReadonlyArray<VerifiedPartition>>()
   for (const partition of partitions) {
@@ -111,7 +109,7 @@ const findUnmatched = (snapshot: TopicSnapshot, verified: VerifiedFlow | null): 
     ...assessStarts(snapshot, partitions.flatMap(toJudgedStarts)),
     ...assessLeftOut(snapshot, leftOut),
     ...[...purged].map(([topic, ofTopic]) =>
-      reportDeletedKeys(snapshot.file, snapshot.flow, topic, sumOf(ofTopic, ({ deletedKeys = 0 }) => deletedKeys))
+      reportDeletedKeys(snapshot.file, snapshot.flow, topic, sumBy(ofTopic, ({ deletedKeys = 0 }) => deletedKeys))
     )
   ]
 }
@@ -137,7 +135,7 @@ export const findDifferences = (snapshot: TopicSnapshot, verified: VerifiedFlow 
   const { flow } = snapshot
   const unequal = verified?.partitions.filter(hasDifferences) ?? []
   const findings = [...groupByTopic(unequal)].map(([topic, partitions]) => {
-    const records = sumOf(partitions, countDifferences)
+    const records = sumBy(partitions, countDifferences)
     const problem = partitions.find((one) => one.problem !== null)?.problem ?? null
     const differs = `the copy of ${topic} on "${flow.target}" differs from the source in ${
       pluralize(records, "record")
@@ -173,7 +171,7 @@ export const reportBacklog = (
   const paused = new Set(toNames(inventory.topics.filter(({ state }) => state !== "mirroring")))
   const lagging = verified?.partitions.filter(({ backlog }) => backlog > 0) ?? []
   return [...groupByTopic(lagging)].map(([topic, partitions]) => {
-    const records = sumOf(partitions, ({ backlog }) => backlog)
+    const records = sumBy(partitions, ({ backlog }) => backlog)
     const what = `${pluralize(records, "record is", "records are")} not mirrored`
     const report = (message: string, remedy: Remedy): Finding =>
       makeFinding("backlog", aboutTopic(topic), message, { records, remedies: [remedy] })

@@ -4,6 +4,7 @@ import {
   type ClientActivity,
   findActiveClients,
   findNewTopics,
+  keepOffsetsIn,
   listMovingGroups
 } from "../../checks/failover/activity.ts"
 import { movesAnything, readTopicSnapshot } from "../../checks/failover/snapshot.ts"
@@ -32,10 +33,7 @@ type Reading = Effect.Success<ReturnType<typeof readActivity>>
 /** The groups that move, with their offsets in the flow's topics. */
 export const listWatchedGroups = ({ activity, topics }: Reading) => {
   const mirrored = new Set(toNames(topics.inventory.topics.filter(isComparable)))
-  return listMovingGroups(topics, activity.groups).map((group) => ({
-    ...group,
-    positions: group.positions?.filter(({ topic }) => mirrored.has(topic)) ?? null
-  }))
+  return listMovingGroups(topics, activity.groups).map((group) => keepOffsetsIn(group, mirrored))
 }
 
 /** Without `--wait`, the operator has stopped the clients, and only a sign of life contradicts that. */

@@ -99,8 +99,7 @@ export const makeMoveFindingsRecords = (
 export const planForgottenMoves = (
   records: ControlRecords,
   groups: ReadonlySet<string>
-): ReadonlyArray<ControlRecord> =>
-  MoveFindingsRecord.tombstonesWhere(records, ([group]) => groups.has(group))
+): ReadonlyArray<ControlRecord> => MoveFindingsRecord.tombstonesWhere(records, ([group]) => groups.has(group))
 
 /** They have no remedies, because those were meant for a target without clients. */
 export const listEarlierFindings = ({ promoted, records, scope }: TopicSnapshot): ReadonlyArray<Finding> => {

@@ -22,7 +22,7 @@ import type { Finding } from "../../flow/findings/finding.ts"
 import { makeAdvisedError } from "../../flow/findings/remedy.ts"
 import { type FlowSession, openConfirmedSession, openTargetSession, startSending } from "../session/flowSession.ts"
 import { adviseOnSourceBlocks } from "../session/lostTarget.ts"
-import { compilePatterns } from "../../config/pattern.ts"
+import { selectMatching } from "../../config/pattern.ts"
 import { listTopicsOf } from "../../checks/failover/groupInventory.ts"
 import { UnjoinedGroups } from "./unjoinedGroups.ts"
 import { omitHeartbeats, toNames } from "../../checks/failover/topicInventory.ts"
@@ -50,10 +50,8 @@ const findPromoted = Effect.fnUntraced(function*(session: FlowSession, snapshot:
 
 const namesGroups = ({ groupPattern, groups }: PromoteRequest): boolean => (groups ?? groupPattern) !== undefined
 
-const filterByPattern = (pattern: string | undefined, names: ReadonlyArray<string>): ReadonlyArray<string> => {
-  const matcher = compilePatterns(pattern === undefined ? [] : [pattern])
-  return names.filter((name) => matcher?.test(name) === true)
-}
+const filterByPattern = (pattern: string | undefined, names: ReadonlyArray<string>): ReadonlyArray<string> =>
+  pattern === undefined ? [] : selectMatching([pattern], names)
 
 /** Null: the whole flow. */
 const resolveTopics = (request: PromoteRequest, { flow, inventory }: TopicSnapshot): ReadonlySet<string> | null => {

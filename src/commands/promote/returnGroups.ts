@@ -2,7 +2,7 @@
 import { Effect } from "effect"
 import { makeCommand } from "../../flow/findings/commandText.ts"
 import { CommandError } from "../../flow/commands/sender.ts"
-import { findActiveGroups } from "../../checks/failover/activity.ts"
+import { findActiveGroups, keepOffsetsIn } from "../../checks/failover/activity.ts"
 import { type ListedGroup, listTopicsOf } from "../../checks/failover/groupInventory.ts"
 import { listLateCommits } from "../../checks/failover/groupMoves.ts"
 import { countReadAgain } from "../../checks/failover/offsetFindings.ts"
@@ -45,16 +45,12 @@ const findActive = Effect.fnUntraced(function*(promotion: Promotion, ids: Readon
   onStep(`checking that the groups have stopped on "${flow.target}"`)
   const read = listOnTarget(promotion, ids)
   const copies = new Set(promotion.atStart.inventory.topics.map(({ target }) => target))
-  const keepCopies = (group: ListedGroup): ListedGroup => ({
-    ...group,
-    positions: group.positions?.filter(({ topic }) => copies.has(topic)) ?? null
-  })
   while (true) {
     const before = yield* read
     const now = yield* Effect.delay(read, QUIET_PERIOD)
     const seen = findActiveGroups(flow.target, before, now)
     if (request.waitMs === undefined) return seen
-    const unjoined = yield* memory.unjoined.findActive(session.target, now.map(keepCopies))
+    const unjoined = yield* memory.unjoined.findActive(session.target, now.map((group) => keepOffsetsIn(group, copies)))
     const active = seen.length > 0 ? seen : unjoined
     if (active.length === 0 || (yield* nowMs) >= deadlineMs) return active
   }

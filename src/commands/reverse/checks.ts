@@ -1,5 +1,5 @@
 /** What must hold before a direction is closed and the opposite one opened. Changes nothing. */
-import { REMOVE_DENY, toSteps } from "../../checks/failover/aclRemedies.ts"
+import { REMOVE_DENY } from "../../checks/failover/aclRemedies.ts"
 import { Effect } from "effect"
 import { whyIrreversible } from "../../config/reverseFlow.ts"
 import { makeCommand } from "../../flow/findings/commandText.ts"
@@ -27,6 +27,7 @@ import { type CheckedFlow, checkService } from "../check/check.ts"
 import { readDirections } from "../session/read/openings.ts"
 import { readUnshared } from "../session/read/unsharedRecords.ts"
 import { readHistory } from "../../flow/state/topicHistory.ts"
+import { toSteps } from "../../flow/findings/remedy.ts"
 
 // Runs `check` for the direction that will open, so that a missing ACL is found before the other one closes.
 

@@ -15,6 +15,7 @@ import type { ConnectedDirection, Reversal } from "./reversal.ts"
 import { readGroups } from "../session/read/flowParts.ts"
 import type { Direction } from "../../flow/state/commandRecords.ts"
 import { countOwnOffsets } from "../../flow/state/directions.ts"
+import { sumBy } from "../../util/sum.ts"
 
 /** A group without members, and how many of the new primary's own records it has read in a topic with stranded records. */
 export interface StoppedReader {
@@ -58,9 +59,6 @@ const readSourceGroups = Effect.fnUntraced(function*({ session }: ConnectedDirec
   })
 })
 
-const sumOver = (partitions: ReadonlyArray<StrandedPartition>, count: (at: StrandedPartition) => number): number =>
-  partitions.reduce((sum, at) => sum + count(at), 0)
-
 /**
  * `directions` has, by topic, the openings that the opposite direction will get. They show which offsets of the new primary hold its
  * own records. A group with members reads the copies of stranded records at once, so only stopped ones are listed.
@@ -76,7 +74,7 @@ export const listStoppedReaders = Effect.fnUntraced(function*(
   return onNewPrimary.filter(({ isStopped }) => isStopped).flatMap(({ findOffset, group }) =>
     byTopic.flatMap(([topic, partitions]): ReadonlyArray<StoppedReader> => {
       const openings = directions.get(topic)?.partitions
-      const records = sumOver(partitions, (at) => countOwnOffsets(openings?.[at.partition], findOffset(at)))
+      const records = sumBy(partitions, (at) => countOwnOffsets(openings?.[at.partition], findOffset(at)))
       return records > 0 ? [{ group, topic, records }] : []
     })
   )
@@ -96,8 +94,8 @@ export const listStrandedReaders = Effect.fnUntraced(function*(
   const onOldPrimary = yield* readSourceGroups(reversal)
   return onOldPrimary.flatMap(({ findOffset, group, topics }) =>
     byTopic.filter(([topic]) => topics.has(topic)).map(([topic, partitions]): StrandedReader => {
-      const read = sumOver(partitions, (at) => countReadStranded(at, findOffset(at)))
-      return { group, topic, read, unread: sumOver(partitions, ({ records }) => records) - read }
+      const read = sumBy(partitions, (at) => countReadStranded(at, findOffset(at)))
+      return { group, topic, read, unread: sumBy(partitions, ({ records }) => records) - read }
     })
   )
 })

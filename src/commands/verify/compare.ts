@@ -43,6 +43,7 @@ import {
   trimToReplay
 } from "./ranges.ts"
 import { type Difference, type DeadLetteredRecord, emptyReport, LISTED, type VerifiedPartition } from "./report.ts"
+import { sumBy } from "../../util/sum.ts"
 
 /** The records of one source partition that transforms did not pass on, or that an operator skipped. */
 interface Skipped {
@@ -242,9 +243,6 @@ const listDiverted = Effect.fnUntraced(function*(
   }
 })
 
-const sumOf = <T>(items: Iterable<T>, count: (item: T) => number): number =>
-  [...items].reduce((sum, item) => sum + count(item), 0)
-
 const PARTIAL = "too many records differ to examine them all: the counts cover only some of them"
 const SAMPLED = "compaction has removed too many records to examine them all: the last value of every key was " +
   "compared, but only a sample of the older records"
@@ -306,7 +304,7 @@ const compareSums = (comparison: Comparison, task: TargetTask, pair: RangePair, 
     const buckets = expected.differing(actual.sums)
     const { found: unmatched, partial } = yield* findDifferences(comparison, pair, buckets, compacted)
     // The copy of a record that cannot be compared matches nothing either.
-    const isForeignSeen = unmatched.foreign.length > sumOf(skipped.values(), ({ uncompared }) => uncompared)
+    const isForeignSeen = unmatched.foreign.length > sumBy(skipped.values(), ({ uncompared }) => uncompared)
     const found = isForeignSeen ? unmatched : { ...unmatched, foreign: [] }
     const isIdentical = buckets.length === 0 && expected.hasSameOrder(actual.sums)
     const stale = compacted && !isIdentical ? yield* findStaleKeys(comparison, pair) : { count: 0, listed: [] }
@@ -344,9 +342,9 @@ const compareSums = (comparison: Comparison, task: TargetTask, pair: RangePair, 
           ...report.explained,
           removedOnSource: found.removedOnSource,
           removedOnTarget: found.removedOnTarget,
-          filtered: sumOf(skipped.values(), ({ filtered }) => filtered),
+          filtered: sumBy(skipped.values(), ({ filtered }) => filtered),
           deadLettered: diverted.deadLettered,
-          skipped: sumOf(skipped.values(), ({ failed }) => failed) + found.deadLettered.length - diverted.deadLettered,
+          skipped: sumBy(skipped.values(), ({ failed }) => failed) + found.deadLettered.length - diverted.deadLettered,
           otherWriters: actual.byOtherWriters + found.otherWriters
         },
         differences: listDifferences(found),
@@ -382,7 +380,7 @@ const compareRanges = (
     const { beforeTargetStart, pair } = equal ?? (yield* alignRanges(comparison, ...trimToReplay(ranges, whole)))
     const { sources, target } = pair
     const empty = emptyReport(sources, topic, partition)
-    const pending = sumOf(sources, ({ optionalTo, to, unprocessed }) => optionalTo - to + size(unprocessed))
+    const pending = sumBy(sources, ({ optionalTo, to, unprocessed }) => optionalTo - to + size(unprocessed))
     const replayProblem = ranges.map(findReplayProblem).find((found) => found !== null)
     const unreadable = replayProblem ?? findUncomparedDamage(ranges, whole)
     const cleaned = unreadable === null ? yield* findCleanedOriginals(comparison, ranges, whole) : null

@@ -30,7 +30,7 @@ import {
   UNKNOWN_MEMBER_ID,
   UNKNOWN_SERVER_ERROR
 } from "../../kafka/wire/protocol/errorCodes.ts"
-import { BrokerError, type WireError } from "../../kafka/wire/errors.ts"
+import { brokerError, type WireError } from "../../kafka/wire/errors.ts"
 import { explainDenial } from "../../kafka/wire/denied.ts"
 import { heartbeat } from "../../kafka/wire/messages/heartbeat.ts"
 import { joinGroup } from "../../kafka/wire/messages/joinGroup.ts"
@@ -403,10 +403,7 @@ class Member implements Election {
         }
     }
     return Effect.fail(
-      explainDenial(
-        this.#options.cluster,
-        new BrokerError({ api, code, subject: `group ${this.#groupId}`, detail: null })
-      )
+      explainDenial(this.#options.cluster, brokerError(api, code, `group ${this.#groupId}`))
     )
   }
 

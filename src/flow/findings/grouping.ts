@@ -7,6 +7,7 @@ import { type CommandWords, toOptionWords } from "./commandText.ts"
 import type { Finding, FindingSubject, Remedy } from "./finding.ts"
 import { listAlternatives } from "./remedy.ts"
 import { listFirst } from "../../util/text.ts"
+import { groupBy } from "../../util/groupBy.ts"
 
 /** The code is any string, because a status may come from a later release. */
 export interface GroupedFinding extends Pick<Finding, "message" | "records" | "remedies" | "subject"> {
@@ -68,9 +69,7 @@ export const compareSize = (a: Sized, b: Sized): number => rankSize(b) - rankSiz
 
 /** Keeps the order of each cause's first finding. */
 export const groupFindings = <F extends GroupedFinding>(findings: ReadonlyArray<F>): ReadonlyArray<FindingGroup<F>> =>
-  [...Map.groupBy(findings, identifyCause).values()].flatMap(([first, ...rest]) =>
-    first === undefined ? [] : [[first, ...rest] as const]
-  )
+  groupBy(findings, identifyCause)
 
 const listNames = (findings: ReadonlyArray<GroupedFinding>): ReadonlyArray<string> => [
   ...new Set(findings.map(({ subject }) => subject.name))

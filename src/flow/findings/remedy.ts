@@ -2,12 +2,16 @@
 import type { AdviceStatus, RemedyLine } from "../../metrics/failoverStatus.ts"
 import { escapeControls } from "../../util/escapeControls.ts"
 import { findSettingsFile } from "./adminCommand.ts"
-import { formatWords } from "./commandText.ts"
+import { type CommandWords, formatWords } from "./commandText.ts"
 import { type Advice, describeFinding, type Finding, followsCommand, NEXT_STEP, type Remedy } from "./finding.ts"
 
 /** Makes one remedy of several steps. */
 export const inOrder = (...steps: ReadonlyArray<Remedy>): ReadonlyArray<Remedy> =>
   steps.map((step, n) => n === 0 ? step : { ...step, continues: true })
+
+/** One remedy that takes several commands. */
+export const toSteps = (text: string, commands: ReadonlyArray<CommandWords>): ReadonlyArray<Remedy> =>
+  inOrder(...commands.map((command, n) => ({ text: n === 0 ? text : NEXT_STEP, command })))
 
 /** The steps of each alternative. */
 export const listAlternatives = (remedies: ReadonlyArray<Remedy>): ReadonlyArray<ReadonlyArray<Remedy>> => {

@@ -1,7 +1,15 @@
 /** The ACLs that a flow has created. An ACL is named by its `aclKey`. Each kind's comment begins with the parts of its key. */
 import { Schema } from "effect"
 import { Flag, json, OnePart, Text } from "../control/fields.ts"
-import { type ControlRecord, type ControlRecords, defineKind, untilDeleted, type ValueOf, withFlow, withTopic } from "../control/recordKind.ts"
+import {
+  type ControlRecord,
+  type ControlRecords,
+  defineKind,
+  untilDeleted,
+  type ValueOf,
+  withFlow,
+  withTopic
+} from "../control/recordKind.ts"
 
 /**
  * [`aclKey` of an ACL]: this flow created the ACL on the target. "deleted": it has also deleted it, but a late CreateAcls may bring it

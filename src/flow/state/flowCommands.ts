@@ -213,8 +213,11 @@ export const planSkipRemovals = (
   records: ControlRecords,
   reused: ReadonlyArray<ReusedOffsets>
 ): ReadonlyArray<ControlRecord> =>
-  SkipRecord.tombstonesWhere(records, ([topic, topicId, partition, offset]) =>
-    reused.some((at) =>
-      at.topic === topic && !wasRecreated(topicId, at.topicId) && at.partition === Number(partition) &&
-      at.from <= Number(offset)
-    ))
+  SkipRecord.tombstonesWhere(
+    records,
+    ([topic, topicId, partition, offset]) =>
+      reused.some((at) =>
+        at.topic === topic && !wasRecreated(topicId, at.topicId) && at.partition === Number(partition) &&
+        at.from <= Number(offset)
+      )
+  )

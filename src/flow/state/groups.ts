@@ -1,7 +1,15 @@
 /** What group sync knows about the applications' groups. Each kind's comment begins with the parts of its key. */
 import { Schema } from "effect"
 import { json, OnePart, Text, TwoParts } from "../control/fields.ts"
-import { type ControlRecord, type ControlRecords, defineKind, untilDeleted, type ValueOf, withFlow, withTopic } from "../control/recordKind.ts"
+import {
+  type ControlRecord,
+  type ControlRecords,
+  defineKind,
+  untilDeleted,
+  type ValueOf,
+  withFlow,
+  withTopic
+} from "../control/recordKind.ts"
 import { partitionNameOf, type TopicPartition } from "../../kafka/wire/partitionName.ts"
 
 /** [group id, target topic]: partitions, each with the source offset that was last synced and its target offset. */
@@ -135,4 +143,6 @@ export const planKeptGroups = (
   kept: Pick<ReadonlySet<string>, "has">
 ): ReadonlyArray<ControlRecord> =>
   [SyncedOffsetsRecord, AheadGroupRecord, LocalGroupRecord, AcceptedOffsetsRecord]
-    .flatMap((kind) => kind.tombstonesWhere(records, ([group]: readonly [string, ...Array<string>]) => !kept.has(group)))
+    .flatMap((kind) =>
+      kind.tombstonesWhere(records, ([group]: readonly [string, ...Array<string>]) => !kept.has(group))
+    )

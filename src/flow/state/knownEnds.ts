@@ -1,7 +1,14 @@
 /** How far the source and the dead-letter topic had got. Each kind's comment begins with the parts of its key. */
 import { Schema } from "effect"
 import { json, Offsets, OnePart } from "../control/fields.ts"
-import { type ControlRecord, type ControlRecords, defineKind, type ValueOf, withFlow, withTopic } from "../control/recordKind.ts"
+import {
+  type ControlRecord,
+  type ControlRecords,
+  defineKind,
+  type ValueOf,
+  withFlow,
+  withTopic
+} from "../control/recordKind.ts"
 
 /** [source topic]: each partition's end offset and lag, as last seen before the source went down or the topic was paused. */
 export const SourceEndRecord = defineKind(

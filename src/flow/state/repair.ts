@@ -10,7 +10,14 @@
  * Earlier releases also stored offsets that were redelivered often.
  */
 import { Schema } from "effect"
-import { type ControlRecord, type ControlRecords, defineKind, type ValueOf, withFlow, withTopic } from "../control/recordKind.ts"
+import {
+  type ControlRecord,
+  type ControlRecords,
+  defineKind,
+  type ValueOf,
+  withFlow,
+  withTopic
+} from "../control/recordKind.ts"
 import { type PartitionById, partitionIndexes, type SourcePartition } from "../../kafka/wire/partitionName.ts"
 import {
   between,
@@ -123,8 +130,11 @@ export const planEndOfRedeliveries = (
   records: ControlRecords,
   doneIn: (at: PartitionById) => RangeSet
 ): ReadonlyArray<ControlRecord> =>
-  RedeliveredRecord.tombstonesWhere(records, ([topicId, partition, first, last]) =>
-    firstUncovered(doneIn({ topicId, partition: Number(partition) }), Number(first)) > Number(last))
+  RedeliveredRecord.tombstonesWhere(
+    records,
+    ([topicId, partition, first, last]) =>
+      firstUncovered(doneIn({ topicId, partition: Number(partition) }), Number(first)) > Number(last)
+  )
 
 /** Repair has reported the offsets below this one that it could no longer read. */
 export const findReportedEnd = (records: ControlRecords, { partition, topicId }: PartitionById): number =>

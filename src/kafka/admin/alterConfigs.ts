@@ -1,7 +1,7 @@
 /** Changes topic configs. */
 import { Effect } from "effect"
 import type { Cluster } from "../wire/cluster.ts"
-import { BrokerError, type WireError } from "../wire/errors.ts"
+import { type BrokerError, brokerError, type WireError } from "../wire/errors.ts"
 import { explainDenial } from "../wire/denied.ts"
 import { incrementalAlterConfigs } from "../wire/messages/incrementalAlterConfigs.ts"
 import { NONE } from "../wire/protocol/errorCodes.ts"
@@ -46,7 +46,7 @@ export const alterTopicConfigs = (
       if (code === NONE) continue
       const error = explainDenial(
         cluster,
-        new BrokerError({ api: "IncrementalAlterConfigs", code, subject: `topic ${resourceName}`, detail })
+        brokerError("IncrementalAlterConfigs", code, `topic ${resourceName}`, detail)
       )
       // The changes are idempotent, so the whole request is retried.
       if (error.class === "retriable" || error.class === "coordinator") return yield* error

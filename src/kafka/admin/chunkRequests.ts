@@ -5,7 +5,7 @@
  */
 import { Effect, Exit, Option } from "effect"
 import { isDenied } from "../wire/denied.ts"
-import { brokerError, type WireError } from "../wire/errors.ts"
+import { brokerError, isClosedInFlight, type WireError } from "../wire/errors.ts"
 import {
   NONE,
   REQUEST_TIMED_OUT,
@@ -63,9 +63,6 @@ const mayConcernSize = (result: ItemResult | undefined, hasAllFailed: boolean): 
 const isSameResult = (a: ItemResult | undefined, b: ItemResult | undefined): boolean =>
   a?.errorCode === b?.errorCode && a?.errorMessage === b?.errorMessage
 
-const isClosed = (error: WireError): boolean =>
-  error._tag === "ConnectionError" && error.kind === "closed" && error.outcome === "unknown"
-
 const isAnswered = (exit: Exit.Exit<ReadonlyArray<ItemResult | undefined>, WireError>): boolean => {
   if (Exit.isSuccess(exit)) return exit.value.every((result) => result?.errorCode !== REQUEST_TIMED_OUT)
   const error = Option.getOrNull(Exit.findErrorOption(exit))
@@ -93,7 +90,11 @@ export const requestInParts = Effect.fnUntraced(function*<A, R extends ItemResul
       yield* sendAt(part)
       continue
     }
-    yield* Effect.catchIf(sendAt(part), isClosed, () => Effect.sync(() => part.forEach((n) => results[n] = undefined)))
+    yield* Effect.catchIf(
+      sendAt(part),
+      isClosedInFlight,
+      () => Effect.sync(() => part.forEach((n) => results[n] = undefined))
+    )
     const hasAllFailed = part.every((n) => results[n]?.errorCode !== NONE)
     const failed = part.filter((n) => mayConcernSize(results[n], hasAllFailed))
     // The last, because a broker may serve the items up to its limit.

@@ -1,6 +1,6 @@
 import { Effect } from "effect"
 import type { Cluster, TopicMetadata } from "../wire/cluster.ts"
-import { BrokerError, type WireError } from "../wire/errors.ts"
+import { brokerError, type WireError } from "../wire/errors.ts"
 import { explainDenial } from "../wire/denied.ts"
 import { deleteTopics } from "../wire/messages/deleteTopics.ts"
 import { NONE, UNKNOWN_TOPIC_ID, UNKNOWN_TOPIC_OR_PARTITION } from "../wire/protocol/errorCodes.ts"
@@ -35,10 +35,7 @@ export const deleteTopic = (
       const code = found?.errorCode ?? NONE
       if (code === NONE || code === UNKNOWN_TOPIC_OR_PARTITION || code === UNKNOWN_TOPIC_ID) return null
       const detail = found?.errorMessage ?? null
-      const error = explainDenial(
-        cluster,
-        new BrokerError({ api: "DeleteTopics", code, subject: `topic ${name}`, detail })
-      )
+      const error = explainDenial(cluster, brokerError("DeleteTopics", code, `topic ${name}`, detail))
       return error.class === "retriable" || error.class === "refresh" ? yield* error : error.message
     }),
     { destination: { kind: "controller" } }

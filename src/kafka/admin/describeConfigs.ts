@@ -1,11 +1,11 @@
 /** Reads the configs of topics, groups and brokers. Configs that could not be read are reported as unknown, never as unset. */
 import { Effect, Result } from "effect"
 import type { Cluster, Destination, RequestOptions } from "../wire/cluster.ts"
-import { BrokerError, brokerError, type WireError } from "../wire/errors.ts"
+import { type BrokerError, brokerError, type WireError } from "../wire/errors.ts"
 import { explainDenial, isDenied } from "../wire/denied.ts"
 import { describeConfigs } from "../wire/messages/describeConfigs.ts"
 import { NONE, UNKNOWN_SERVER_ERROR, UNKNOWN_TOPIC_OR_PARTITION } from "../wire/protocol/errorCodes.ts"
-import { matchByName, requestInParts, splitIntoChunks } from "./chunkRequests.ts"
+import { type ItemResult, matchByName, requestInParts, splitIntoChunks } from "./chunkRequests.ts"
 
 export interface TopicConfig {
   readonly name: string
@@ -62,10 +62,7 @@ export const describeTopicConfigs = Effect.fnUntraced(function*(
           found.set(resourceName, { ok: true, settings: configs })
           continue
         }
-        const error = explainDenial(
-          cluster,
-          new BrokerError({ api: "DescribeConfigs", code, subject: `topic ${resourceName}`, detail })
-        )
+        const error = explainDenial(cluster, brokerError("DescribeConfigs", code, `topic ${resourceName}`, detail))
         const gone = code === UNKNOWN_TOPIC_OR_PARTITION
         if (!gone && (error.class === "retriable" || error.class === "refresh")) return yield* error
         found.set(resourceName, { ok: false, gone, reason: error.message, ...isDenied(error) && { isDenied: true } })
@@ -91,9 +88,7 @@ export interface ConfigResource {
 /** A failure is the broker's error for this resource, such as a denial. */
 export type ResourceConfigs = Result.Result<ReadonlyArray<DescribedConfig>, BrokerError>
 
-interface ResourceResponse {
-  readonly errorCode: number
-  readonly errorMessage: string | null
+interface ResourceResponse extends ItemResult {
   readonly configs: ReadonlyArray<DescribedConfig>
 }
 

@@ -100,4 +100,8 @@ export type OperationFailureReason =
 /** Whether this client failed to encode a request. Nothing was sent, and a retry cannot succeed. */
 export const isEncodingBug = (error: WireError): boolean => error._tag === "ProtocolError" && error.own === true
 
+/** The connection closed while the request was in flight, so the broker may have carried it out. */
+export const isClosedInFlight = (error: WireError): boolean =>
+  error._tag === "ConnectionError" && error.kind === "closed" && error.outcome === "unknown"
+
 export type WireError = BrokerError | ConnectionError | ProtocolError | UnsupportedError

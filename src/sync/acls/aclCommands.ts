@@ -14,6 +14,7 @@ import {
 } from "./acl.ts"
 import { makeAdminCommand } from "../../flow/findings/adminCommand.ts"
 import type { ClusterAddress } from "../../kafka/wire/clusterAddress.ts"
+import { groupByFields } from "../../util/groupBy.ts"
 
 const RESOURCE_OPTIONS: ReadonlyMap<number, string> = new Map([
   [TOPIC_RESOURCE, "topic"],
@@ -24,9 +25,6 @@ const RESOURCE_OPTIONS: ReadonlyMap<number, string> = new Map([
 /** kafka-acls.sh spells ALTER_CONFIGS as AlterConfigs. */
 export const toToolName = (operation: string): string =>
   operation.split("_").map((word) => word.charAt(0) + word.slice(1).toLowerCase()).join("")
-
-const groupBy = <A>(items: ReadonlyArray<A>, select: (item: A) => unknown) =>
-  [...Map.groupBy(items, (item) => JSON.stringify(select(item))).values()] as Array<[A, ...Array<A>]>
 
 const selectCommon = (acl: Acl) => [acl.permissionType, acl.principal, acl.host, acl.resourceType, acl.patternType]
 
@@ -39,11 +37,11 @@ export const makeAclCommands = (
   const ordered = (action === "add" ? [isDeny, isAllow] : [isAllow, isDeny]).flatMap((test) =>
     dedupeAcls(acls).filter(test)
   )
-  const resources = groupBy(ordered, (acl) => [selectCommon(acl), acl.resourceName]).map((same) => ({
+  const resources = groupByFields(ordered, (acl) => [selectCommon(acl), acl.resourceName]).map((same) => ({
     acl: same[0],
     operations: same.map(({ operation }) => toToolName(nameOperation(operation))).toSorted()
   }))
-  return groupBy(resources, ({ acl, operations }) => [selectCommon(acl), operations]).map((alike) => {
+  return groupByFields(resources, ({ acl, operations }) => [selectCommon(acl), operations]).map((alike) => {
     const [{ acl, operations }] = alike
     const permission = isAllow(acl) ? "allow" : "deny"
     const resource = RESOURCE_OPTIONS.get(acl.resourceType)

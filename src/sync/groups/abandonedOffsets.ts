@@ -9,11 +9,12 @@ import { findOpenings } from "../../flow/state/directions.ts"
 import { fetchAt } from "../../kafka/group/fetch/fetchPartition.ts"
 import type { Cluster } from "../../kafka/wire/cluster.ts"
 import { isOutOfRange, type WireError } from "../../kafka/wire/errors.ts"
-import { findRuns, listOriginals, type ResumeRequest } from "../../offsets/bounds.ts"
+import type { ResumeRequest } from "../../offsets/bounds.ts"
 import type { Run } from "../../offsets/run.ts"
 import { findSourceStart, toSourcePartition, type TranslationSnapshot } from "../../offsets/snapshot.ts"
 import type { Translator } from "../../offsets/translator.ts"
 import { between, endOf, size } from "../../util/offsetRanges.ts"
+import { listRuns } from "../../offsets/unreadRecords.ts"
 
 /**
  * - overtaken: the source has deleted unread records of the group too.
@@ -28,7 +29,7 @@ const FETCH_BYTES = 16 * 1024
 /** Null if the map does not reach back to `from`, or has merged these offsets with those on both sides. */
 const hasMappedRecord = (snapshot: TranslationSnapshot, request: ResumeRequest, to: number): boolean | null => {
   const from = request.position
-  const maps = [findRuns(snapshot, request), ...listOriginals(snapshot, request)].filter((runs) => runs !== undefined)
+  const maps = listRuns(snapshot, request)
   const overlapping = maps.flatMap((runs) => runs.firstFrom(from) ?? []).filter(({ source }) => source < to)
   // Of a merged run, only the first and the last offset are known to be records.
   const hasRecord = ({ count, loose, source }: Run): boolean => !loose || source >= from || source + count <= to

@@ -6,7 +6,7 @@
  */
 import { Cause, Clock, Effect, Exit, Queue, Random, Result } from "effect"
 import type { Cluster, TopicMetadata } from "../../kafka/wire/cluster.ts"
-import { BrokerError, type WireError } from "../../kafka/wire/errors.ts"
+import { BrokerError, isClosedInFlight, type WireError } from "../../kafka/wire/errors.ts"
 import { explainDenial } from "../../kafka/wire/denied.ts"
 import { initProducerId } from "../../kafka/wire/messages/initProducerId.ts"
 import { produce } from "../../kafka/wire/messages/produce.ts"
@@ -50,9 +50,6 @@ const requestPadded = (cluster: Cluster, id: number, paddingBytes: number) => {
   const resource = { kind: "broker", name: String(id), keys } as const
   return requestConfigs(cluster, { kind: "broker", id }, resource, { purpose: "size-trial" })
 }
-
-const isClosedInFlight = (error: WireError): boolean =>
-  error._tag === "ConnectionError" && error.kind === "closed" && error.outcome === "unknown"
 
 /** Returns null if the broker reads a request of this size, and fails if that could not be determined. */
 const findLimit = Effect.fnUntraced(function*(

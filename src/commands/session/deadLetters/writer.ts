@@ -16,7 +16,7 @@ import { transactionalIdOf } from "../../../txn/ledger/knownTransactions.ts"
 import { ledger } from "../../../txn/ledger/ledgerBinding.ts"
 import { isPermanentRejection, RecordRefused } from "../../../txn/producer/produceErrors.ts"
 import { parseProducerSettings } from "../../../txn/producer/producerSettings.ts"
-import { contains, type RangeSet, rangeSet } from "../../../util/offsetRanges.ts"
+import { contains, fromOffsets } from "../../../util/offsetRanges.ts"
 import { readGenerations } from "../../../offsets/generations.ts"
 import { buildMapRecord, encodeMapBatches } from "../../../offsets/laneRecords.ts"
 import { markAsLate } from "../../../offsets/lateCopies.ts"
@@ -42,9 +42,6 @@ const INSTANCE_PREFIX = "dead-letters-"
 const MAX_ATTEMPTS = 8
 const POLL_MS = 50
 const DECISION_TIMEOUT_MS = 90_000
-
-const toOffsetRanges = (items: ReadonlyArray<{ readonly offset: number }>): RangeSet =>
-  rangeSet(items.map(({ offset }) => ({ first: offset, last: offset })))
 
 const encodeOutputs = (source: DeadLetteredOffsets, copies: ReadonlyArray<LateCopy>): ReadonlyArray<Output> =>
   Array.from(Map.groupBy(copies.flatMap(({ record }) => record ?? []), ({ topic }) => topic), ([topic, records]) => ({
@@ -93,7 +90,7 @@ export const openWriter = Effect.fnUntraced(function*(replay: DeadLetterReplay) 
   })
 
   const toClaims = (at: DeadLetteredOffsets, copies: ReadonlyArray<LateCopy>) =>
-    toOffsetRanges(copies).map((range) => ({ ...toDeadLetterSlot(at), ...range }))
+    fromOffsets(copies.map(({ offset }) => offset)).map((range) => ({ ...toDeadLetterSlot(at), ...range }))
 
   /** Waits for the transactions that hold any of the copies, and omits those that are committed. */
   const selectUnwritten = Effect.fnUntraced(function*(at: DeadLetteredOffsets, copies: ReadonlyArray<LateCopy>) {

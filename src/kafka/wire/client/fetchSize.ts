@@ -52,13 +52,9 @@ const NEAR_RESPONSES = 32
 
 export class FetchSizeByLatency {
   readonly #onTimeout = new FetchSizeOnTimeout()
+  /** Whether latency, not transfer time, dominates a fetch. */
   #isFar = false
   #nearFor = 0
-
-  /** Whether latency, not transfer time, dominates a fetch. */
-  get isFar(): boolean {
-    return this.#isFar
-  }
 
   /** Whether a recent round trip was too short for a broker in another region. */
   get isNear(): boolean {

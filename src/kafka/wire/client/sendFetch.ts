@@ -1,7 +1,7 @@
 /** Sends every Fetch request, and handles what all fetchers have in common: topics without ids, and quotas. */
 import { Effect } from "effect"
 import type { Cluster, Destination, RequestOptions } from "../cluster.ts"
-import { BrokerError, type WireError } from "../errors.ts"
+import { brokerError, type WireError } from "../errors.ts"
 import { explainDenial } from "../denied.ts"
 import { fetch } from "../messages/fetch.ts"
 import { type RequestOf, type ResponseOf, ZERO_UUID } from "../protocol/schema.ts"
@@ -63,8 +63,5 @@ export const fetchOnePartition = Effect.fnUntraced(function*(
   const found = response.responses[0]?.partitions[0]
   const code = response.errorCode === NONE ? found?.errorCode ?? UNKNOWN_SERVER_ERROR : response.errorCode
   if (found !== undefined && code === NONE) return found
-  return yield* explainDenial(
-    cluster,
-    new BrokerError({ api: fetch.name, code, subject: partitionName(topic, partition), detail: null })
-  )
+  return yield* explainDenial(cluster, brokerError(fetch.name, code, partitionName(topic, partition)))
 })
