@@ -4,7 +4,6 @@
  * header of that name has a prefix, the payload has none. Protobuf's message indexes follow the prefix.
  */
 import type { Header } from "../../mirror/transforms/transform.ts"
-import { RecordReader } from "../../kafka/wire/batch/varint.ts"
 
 /** A numeric id, or a GUID in lowercase with hyphens. */
 export type SchemaId = number | string
@@ -73,7 +72,7 @@ export class FieldFinder {
   readonly #valueHeader = new SchemaIdField()
   readonly #bufferHeader = new SchemaIdField()
   readonly #isChangelog: boolean
-  #reader: RecordReader | null = null
+  #position = 0
 
   constructor(isChangelog: boolean) {
     this.#isChangelog = isChangelog
@@ -81,22 +80,20 @@ export class FieldFinder {
 
   /** The caller must have validated the record's lengths. */
   find(bytes: Buffer, keyAt: number): void {
-    // The records of a batch share their buffer.
-    const reader = this.#reader?.buffer === bytes ? this.#reader : this.#reader = new RecordReader(bytes)
-    reader.position = keyAt
-    readField(reader, this.key, false)
-    readField(reader, this.value, false)
-    let count = reader.varint()
+    this.#position = keyAt
+    this.#readField(bytes, this.key, false)
+    this.#readField(bytes, this.value, false)
+    let count = this.#readVarint(bytes)
     if (count <= 0) return
     this.#keyHeader.length = this.#valueHeader.length = -1
     for (; count > 0; count--) {
-      const length = reader.varint()
-      const isKey = length === HEADER_NAMES.key.length && hasBytesAt(bytes, reader.position, HEADER_NAMES.key)
-      const isValue = length === HEADER_NAMES.value.length && hasBytesAt(bytes, reader.position, HEADER_NAMES.value)
-      const isBuffer = this.#isChangelog && length === 1 && bytes[reader.position] === BUFFER_HEADER
-      reader.position += length
-      readField(
-        reader,
+      const length = this.#readVarint(bytes)
+      const isKey = length === HEADER_NAMES.key.length && hasBytesAt(bytes, this.#position, HEADER_NAMES.key)
+      const isValue = length === HEADER_NAMES.value.length && hasBytesAt(bytes, this.#position, HEADER_NAMES.value)
+      const isBuffer = this.#isChangelog && length === 1 && bytes[this.#position] === BUFFER_HEADER
+      this.#position += length
+      this.#readField(
+        bytes,
         isKey ? this.#keyHeader : isValue ? this.#valueHeader : isBuffer ? this.#bufferHeader : null,
         true
       )
@@ -105,12 +102,22 @@ export class FieldFinder {
     preferHeader(bytes, this.key, this.#keyHeader)
     preferHeader(bytes, this.value, this.#valueHeader)
   }
-}
 
-const readField = (reader: RecordReader, field: SchemaIdField | null, inHeader: boolean): void => {
-  const length = reader.varint()
-  field?.set(reader.position, length, inHeader)
-  if (length > 0) reader.position += length
+  #readField(bytes: Buffer, field: SchemaIdField | null, inHeader: boolean): void {
+    const length = this.#readVarint(bytes)
+    field?.set(this.#position, length, inHeader)
+    if (length > 0) this.#position += length
+  }
+
+  /** RecordReader checks the bounds again, which makes `find` a fifth slower. */
+  #readVarint(bytes: Buffer): number {
+    let bits = 0
+    for (let shift = 0, byte = 0x80; byte >= 0x80; shift += 7) {
+      byte = bytes[this.#position++] ?? 0
+      bits |= (byte & 0x7f) << shift
+    }
+    return (bits >>> 1) ^ -(bits & 1)
+  }
 }
 
 const preferHeader = (bytes: Buffer, field: SchemaIdField, { at, length }: SchemaIdField): void => {
