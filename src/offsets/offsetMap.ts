@@ -109,15 +109,6 @@ export class OffsetMap {
     return [...this.sources, ...superseded]
   }
 
-  /** The total number of offset ranges (`Run`) in the map. */
-  get runs(): number {
-    let runs = 0
-    for (const entry of this.#sources.values()) {
-      for (const targetMap of entry.targets.values()) runs += targetMap.runs.size
-    }
-    return runs
-  }
-
   sourcePartition(topicId: string, partition: number): SourcePartitionMap | null {
     return this.#sources.get(sourceKey(topicId, partition)) ?? null
   }

@@ -78,11 +78,6 @@ export class MutableRangeSet {
   /** No chunk is empty. */
   #chunks: Array<Chunk> = []
 
-  /** The number of ranges. */
-  get count(): number {
-    return this.#chunks.reduce((sum, chunk) => sum + chunk.count, 0)
-  }
-
   /** The highest offset, or -1 if the set is empty. */
   get end(): number {
     return this.#chunks.at(-1)?.end ?? -1

@@ -118,7 +118,7 @@ export const joinGroup = async (cluster: Bootstrap, options: MemberOptions): Pro
     }).pipe(Scope.provide(scope))
   )
   let failure: unknown = null
-  const partitions = () => run(consumer.partitions)
+  const partitions = () => run(consumer.partitionsWhere(() => true))
   const reading = consumer.poll({ maxWaitMs: 1_000, maxBytes: 1_000_000 }).pipe(
     Effect.tap((pieces) => Effect.sync(() => pieces.forEach((piece) => readInto(member, piece)))),
     Effect.tap((pieces) => options.confirm === false ? Effect.void : confirmPieces(member, pieces)),

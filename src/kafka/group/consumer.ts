@@ -121,9 +121,7 @@ export interface GroupConsumer {
   readonly resume: (partitions: ReadonlyArray<TopicPartition>) => Effect.Effect<void>
   /** Makes poll return the partition again from an offset that is not confirmed yet. Ignored if the generation has ended. */
   readonly rewind: (to: Omit<Confirmed, "leaderEpoch">) => Effect.Effect<void>
-  /** The assigned partitions with their positions, end offsets and problems. */
-  readonly partitions: Effect.Effect<ReadonlyArray<PartitionView>>
-  /** A filtered `partitions`, cheaper for frequent callers. */
+  /** The assigned partitions that pass the filter, with their positions, end offsets and problems. */
   readonly partitionsWhere: (wanted: PartitionFilter) => Effect.Effect<ReadonlyArray<PartitionView>>
 }
 
@@ -397,7 +395,6 @@ export const makeGroupConsumer = Effect.fnUntraced(function*(
     pause: setPaused(shared, true),
     resume: setPaused(shared, false),
     rewind: rewind(shared),
-    partitions: listViews(shared, () => true),
     partitionsWhere: (wanted) => listViews(shared, wanted)
   }
 })

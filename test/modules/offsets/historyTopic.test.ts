@@ -14,6 +14,7 @@ import { ProtocolError } from "../../../src/kafka/wire/protocol/bytes.ts"
 import { makeEmbedded } from "../../kit/embedded/embedded.ts"
 import { deleteTopic } from "../../kit/embedded/model/topics.ts"
 import { compactingAlways, TINY_BUDGET } from "./memoryHistory.ts"
+import { countRuns } from "./snapshots.ts"
 
 const HISTORY = historyTopicName("flow")
 
@@ -102,10 +103,10 @@ describe("a compaction", () => {
       yield* mirror(40, 50)
       yield* current.read
       yield* compact
-      assert.isBelow(leader.map.runs, 20)
+      assert.isBelow(countRuns(leader.map), 20)
       for (const topic of [current, overtaken]) {
         assert.strictEqual(yield* translate(topic, 41), "82")
-        assert.strictEqual(topic.map.runs, leader.map.runs)
+        assert.strictEqual(countRuns(topic.map), countRuns(leader.map))
       }
     })
   )

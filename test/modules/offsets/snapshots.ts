@@ -53,3 +53,7 @@ export const makeSnapshot = (map: OffsetMap, changes: Partial<TranslationSnapsho
     ...changes
   }
 }
+
+/** The number of runs in all partitions of the map. */
+export const countRuns = (map: OffsetMap): number =>
+  [...map.sources].flatMap(({ targets }) => [...targets.values()]).reduce((sum, { runs }) => sum + runs.size, 0)

@@ -8,6 +8,7 @@ import { makeMapRecordBuilder, buildMapRecord } from "../../../src/offsets/laneR
 import { exactRun } from "../../../src/offsets/run.ts"
 import { splitBatches } from "../../../src/kafka/wire/batch/recordBatch.ts"
 import { decodeRecords } from "../../../src/kafka/wire/batch/records.ts"
+import { countRuns } from "./snapshots.ts"
 
 const TOPIC_ID = "AAAAAAAAAAAAAAAAAAAAAQ"
 
@@ -28,7 +29,7 @@ describe("a large offset map", () => {
     assert.isAtMost(Math.max(...sizes), 1_000)
     const again = new OffsetMap("source")
     for (const note of notes) again.add(decodeMapRecord(encodeMapRecord(note)))
-    assert.strictEqual(again.runs, 9_000)
+    assert.strictEqual(countRuns(again), 9_000)
     for (const partition of [0, 1]) {
       const [before, after] = [map, again].map((one) => one.sourcePartition(TOPIC_ID, partition))
       assert.deepStrictEqual(after?.done, before?.done)
@@ -62,7 +63,7 @@ describe("the map record of a transaction", () => {
     for (const view of batches.flatMap(({ bytes }) => splitBatches(bytes))) {
       for (const { value } of decodeRecords(view)) again.add(decodeMapRecord(value ?? Buffer.alloc(0)))
     }
-    assert.strictEqual(whole.runs, 8_500)
+    assert.strictEqual(countRuns(whole), 8_500)
     const bytesOf = (map: OffsetMap) => Buffer.concat([...snapshotRecords(map)].map(encodeMapRecord))
     assert.isTrue(bytesOf(again).equals(bytesOf(whole)))
   })

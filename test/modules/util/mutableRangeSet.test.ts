@@ -31,7 +31,6 @@ describe("a mutable range set", () => {
       const expected = Ranges.rangeSet(ranges)
       const set = grown(ranges)
       assert.deepStrictEqual(set.all, expected)
-      assert.strictEqual(set.count, expected.length)
       assert.strictEqual(set.end, expected.at(-1)?.last ?? -1)
     }))
   })
@@ -52,7 +51,7 @@ describe("a mutable range set", () => {
   it("merges into one range as its gaps are filled", () => {
     const set = new MutableRangeSet()
     for (let n = 0; n < 5000; n++) set.add(2 * n, 2 * n)
-    assert.strictEqual(set.count, 5000)
+    assert.lengthOf(set.all, 5000)
     for (let n = 4998; n >= 0; n--) set.add(2 * n + 1, 2 * n + 1)
     assert.deepStrictEqual(set.all, [{ first: 0, last: 9998 }])
   })

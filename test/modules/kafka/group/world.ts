@@ -95,4 +95,4 @@ export const confirmAll = (w: World) =>
   )
 export const numbers = (from: number, to: number) => Array.from({ length: to - from }, (_, i) => `v${from + i}`)
 export const viewOf = (w: World, key: string) =>
-  Effect.map(w.consumer.partitions, (all) => all.find((p) => partitionKey(p) === key))
+  Effect.map(w.consumer.partitionsWhere(() => true), (all) => all.find((p) => partitionKey(p) === key))
