@@ -5,7 +5,7 @@
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { setTimeout as sleep } from "node:timers/promises"
-import { openReader } from "../../../scripts/docs/runbooks/reader.ts"
+import { type Expectation, openReader } from "../../../scripts/docs/runbooks/reader.ts"
 import type { ShellJob } from "../../../scripts/docs/runbooks/shell.ts"
 import { createTopic } from "../../kit/admin.ts"
 import { readTopics } from "../../kit/auditor.ts"
@@ -100,14 +100,20 @@ it.live("the guide collects every sale once, while shops go offline, return, and
       )
     const listReloads = ({ stderr, stdout }: ShellJob) => (stdout + stderr).match(/(?<=reloaded \S+: )[\w ,;-]+/g) ?? []
     /** Sends SIGHUP to both processes, each of which must change nothing but this. */
-    const reload = Effect.fnUntraced(function*(change: string) {
-      for (const job of processes) {
-        const count = listReloads(job).length
-        job.child.kill("SIGHUP")
-        yield* reader.waitFor(`the reload that has ${change}`, Effect.sync(() => listReloads(job).length > count))
-        assert.strictEqual(listReloads(job).at(-1)?.trim(), change)
-      }
-    })
+    const reload = (change: string) =>
+      Effect.forEach(
+        processes,
+        Effect.fnUntraced(function*(job) {
+          const count = listReloads(job).length
+          job.child.kill("SIGHUP")
+          yield* reader.waitFor(`the reload that has ${change}`, Effect.sync(() => listReloads(job).length > count))
+          assert.strictEqual(listReloads(job).at(-1)?.trim(), change)
+        }),
+        { concurrency: 2 }
+      )
+    /** Runs the page's command for each of the shop's flows. */
+    const runForShop = (command: string, shop: string, expect?: (flow: string) => Expectation) =>
+      Effect.all(listShopFlows(shop).map((flow) => reader.run(`${command} ${flow}`, expect?.(flow))), { concurrency: 2 })
     const waitForFlow = (flow: string, text: RegExp) =>
       reader.waitForStatus(
         `${flow} to show ${text}`,
@@ -127,19 +133,23 @@ it.live("the guide collects every sale once, while shops go offline, return, and
     assert.strictEqual((yield* Effect.promise(() => fetch(new URL("/health/ready", reader.serviceUrl)))).status, 200)
     yield* Effect.promise(() => Promise.all([reinstalled.link.restore(), old.link.restore()]))
 
-    file.addShop(added.name, added.link.bootstrap)
-    yield* reader.run("check shop3-sales")
-    yield* reader.run("check shop3-prices")
-    yield* reload("started shop3-sales, shop3-prices")
-    yield* Effect.promise(reinstalled.till.stop)
-    yield* waitForSales(closing, reinstalled, added, old)
-
-    yield* Effect.promise(() => rebuildCluster(reinstalled.kafka))
-    const newTill = yield* reinstalled.open
+    const add = Effect.gen(function*() {
+      file.addShop(added.name, added.link.bootstrap)
+      yield* runForShop("check", "shop3")
+      yield* reload("started shop3-sales, shop3-prices")
+      yield* waitForSales(closing, added, old)
+    })
+    const reinstall = Effect.gen(function*() {
+      yield* Effect.promise(reinstalled.till.stop)
+      yield* waitForSales(reinstalled)
+      yield* Effect.promise(() => rebuildCluster(reinstalled.kafka))
+      return yield* reinstalled.open
+    })
+    const [newTill] = yield* Effect.all([reinstall, add], { concurrency: 2 })
     for (const flow of listShopFlows("shop2")) yield* waitForFlow(flow, new RegExp(`retire \\S+ --flow ${flow} --yes`))
     file.configure(listShopFlows("shop2"), { enabled: false })
     yield* reload("stopped shop2-sales, shop2-prices")
-    for (const flow of listShopFlows("shop2")) yield* reader.run(`retire ${flow}`)
+    yield* runForShop("retire", "shop2")
     file.configure(listShopFlows("shop2"), { enabled: undefined })
     file.configure(["shop2-sales"], { "on.target.in.use": "continue" })
     yield* reload("started shop2-sales, shop2-prices")
@@ -149,9 +159,7 @@ it.live("the guide collects every sale once, while shops go offline, return, and
     yield* Effect.promise(closing.kafka.stop)
     file.configure(listShopFlows("shop1"), { enabled: false })
     yield* reload("stopped shop1-sales, shop1-prices")
-    for (const flow of listShopFlows("shop1")) {
-      yield* reader.run(`retire ${flow}`, { exitCode: 1, prints: `flow ${flow}: deleted` })
-    }
+    yield* runForShop("retire", "shop1", (flow) => ({ exitCode: 1, prints: `flow ${flow}: deleted` }))
     file.removeShop("shop1")
     yield* reload("no flow has changed")
 

@@ -42,6 +42,8 @@ export interface EmbeddedOptions {
   readonly kip1289?: boolean
   /** Offers the consumer group protocol of KIP-848. By default only in virtual time, where librdkafka cannot run. */
   readonly kip848?: boolean
+  /** Also without a socket, a broker rejects a client that expects another one, as from Kafka 4.4. Default false. */
+  readonly kip1242?: boolean
   /** Finalized transaction.version: 2 (default) as Kafka 4, 1 as Kafka 3, 0. */
   readonly transactionVersion?: 0 | 1 | 2
   /** Finalized metadata.version. Below METADATA_VERSION_4_2, brokers accept a repeated marker. Default: that version. */
@@ -86,6 +88,7 @@ const modelOptions = (options: EmbeddedOptions): ModelOptions => {
     brokers: options.brokers ?? 1,
     kip1289: options.kip1289 ?? false,
     kip848: options.kip848 ?? virtualNetwork.clusters !== null,
+    kip1242: options.kip1242 ?? false,
     transactionVersion: options.transactionVersion ?? 2,
     metadataVersion: options.metadataVersion ?? METADATA_VERSION_4_2,
     markerDelayMs: delay === "manual" ? null : typeof delay === "number" ? () => delay : delay,

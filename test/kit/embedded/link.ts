@@ -5,7 +5,7 @@
  * under way there.
  */
 import { Effect, Scope } from "effect"
-import type { BrokerPool, PooledConnection } from "../../../src/kafka/wire/client/brokerPool.ts"
+import type { BrokerAddress, BrokerPool, PooledConnection } from "../../../src/kafka/wire/client/brokerPool.ts"
 import type { ConnectionPort } from "../../../src/kafka/wire/client/connection.ts"
 import type { RawRequest } from "../../../src/kafka/wire/client/connection.ts"
 import { bytesOf } from "../../../src/kafka/wire/network/frames.ts"
@@ -174,9 +174,12 @@ export const makeEmbeddedPool = (
       const ready = open.get(keyOf(address, purpose))
       return ready?.link.isOpen === true ? ready : null
     }
-    const connect = (address: HostPort, purpose: string): PooledConnection | null => {
+    const isMistaken = ({ expected }: BrokerAddress, brokerId: number): boolean =>
+      engine.state.options.kip1242 === true && expected !== undefined &&
+      (expected.clusterId !== engine.state.clusterId || expected.nodeId !== brokerId)
+    const connect = (address: BrokerAddress, purpose: string): PooledConnection | null => {
       const broker = [...engine.state.brokers.values()].find((b) => b.host === address.host && b.port === address.port)
-      const connection = broker === undefined
+      const connection = broker === undefined || isMistaken(address, broker.id)
         ? null
         : engine.connect(broker.id, client, purpose, config.clientId, "/127.0.0.1")
       if (connection === null) return null

@@ -6,6 +6,7 @@ import { join } from "node:path"
 import { loadConfig } from "../../../src/config/load.ts"
 import type { ResolvedConfig } from "../../../src/config/types.ts"
 import { startService } from "../../../src/service/service.ts"
+import type { EmbeddedOptions } from "../../kit/embedded/embedded.ts"
 import { settingOf } from "../../kit/embedded/model/settings.ts"
 import { makeWorkFolder } from "../../kit/paths.ts"
 import { listShopFlows, makeSale, openSitesFile } from "../../kit/sitesFile.ts"
@@ -28,8 +29,8 @@ const makeWorld = Effect.gen(function*() {
   const shops = new Map<string, typeof central>()
   const sold: Array<string> = []
   const log: Array<string> = []
-  const open = Effect.fnUntraced(function*(name: string) {
-    const shop = yield* startCluster(name, 2 + shops.size, 1)
+  const open = Effect.fnUntraced(function*(name: string, options?: EmbeddedOptions) {
+    const shop = yield* startCluster(name, 2 + shops.size, 1, options)
     shop.createTopic("sales")
     shops.set(name, shop)
     file.addShop(name, shop.bootstrap)
@@ -50,19 +51,23 @@ const makeWorld = Effect.gen(function*() {
     yield* Effect.sleep("2 seconds")
     assert.sameMembers([...valuesOf(central, "sales")], sold)
   })
-  const configs = yield* Queue.unbounded<ResolvedConfig>()
+  /** Each running process takes the next configuration from its queue. */
+  const processes = new Set<Queue.Queue<ResolvedConfig>>()
   const logger = Logger.layer([Logger.make(({ message }) => void log.push([message].flat().join(" ")))])
-  const start = Effect.flatMap(
-    loadConfig(path, {}),
-    (config) => startService(config, { untilCaughtUp: false, waitsForClusters: true, nextConfig: Queue.take(configs) })
-  ).pipe(Effect.provide(logger))
-  /** Returns what the reload has changed, as it is logged. */
+  const start = Effect.gen(function*() {
+    const configs = yield* Queue.unbounded<ResolvedConfig>()
+    processes.add(configs)
+    yield* Effect.addFinalizer(() => Effect.sync(() => processes.delete(configs)))
+    const options = { untilCaughtUp: false, waitsForClusters: true, nextConfig: Queue.take(configs) }
+    return yield* startService(yield* loadConfig(path, {}), options)
+  }).pipe(Effect.provide(logger))
+  /** Returns what the reload has changed in the processes, as it is logged. */
   const reload = Effect.gen(function*() {
     const from = log.length
-    const findLine = () => log.slice(from).find((line) => line.startsWith("reloaded"))
-    yield* Queue.offer(configs, yield* loadConfig(path, {}))
-    yield* until("the reload", Effect.sync(() => findLine() !== undefined))
-    return findLine()!.split(": ")[1]
+    const listLines = () => log.slice(from).filter((line) => line.startsWith("reloaded"))
+    for (const configs of processes) yield* Queue.offer(configs, yield* loadConfig(path, {}))
+    yield* until("the reload", Effect.sync(() => listLines().length === processes.size))
+    return [...new Set(listLines().map((line) => line.split(": ")[1]))].join(" or ")
   })
   const retire = (flow: string) => runWords(["onceover", "retire", path, "--flow", flow, "--yes"])
   const untilPrices = (name: string, prices: string) =>
@@ -179,4 +184,49 @@ describe("one service for many shops", () => {
         for (const shop of shops.keys()) yield* untilPrices(shop, "abc")
       }))
   }
+
+  itVirtual("keeps showing the steps for a reinstalled shop that rejects the old cluster id, in two processes", () =>
+    Effect.gen(function*() {
+      const { central, file, log, open, reload, retire, sell, shops, start, untilPrices } = yield* makeWorld
+      for (const shop of ["shop1", "shop2", "shop3"]) yield* open(shop, { kip1242: true })
+      const processes = [yield* start, yield* start]
+      yield* sell("shop1", "shop2", "shop3")
+      yield* untilPrices("shop2", "ab")
+      const reinstalled = listShopFlows("shop2")
+      shops.get("shop2")!.rebuild("reinstalled")
+      shops.get("shop2")!.createTopic("sales")
+      for (const wait of ["1 minute", "2 minutes"] as const) {
+        yield* Effect.sleep(wait)
+        const flows = (yield* Effect.forEach(processes, ({ status }) => status)).flatMap(({ flows }) => flows)
+        for (const { name, offline, summary } of flows.filter(({ name }) => reinstalled.includes(name))) {
+          assert.isUndefined(offline, name)
+          assert.match(JSON.stringify(summary!.nextSteps), new RegExp(`retire \\S+ --flow ${name} --yes`))
+        }
+      }
+
+      const retireShop = Effect.fnUntraced(function*(shop: string, exitCode: number) {
+        file.configure(listShopFlows(shop), { enabled: false })
+        assert.strictEqual(yield* reload, `stopped ${shop}-sales, ${shop}-prices`)
+        for (const flow of listShopFlows(shop)) {
+          const { code, err, out } = yield* retire(flow)
+          assert.strictEqual(code, exitCode, out + err)
+          assert.include(out, `flow ${flow}: deleted`, err)
+          log.push(out)
+        }
+      })
+      yield* retireShop("shop2", 0)
+      file.configure(reinstalled, { enabled: undefined })
+      file.configure(["shop2-sales"], { "on.target.in.use": "continue" })
+      assert.strictEqual(yield* reload, "started shop2-sales, shop2-prices")
+      yield* sell("shop1", "shop2", "shop3")
+
+      shops.get("shop1")!.stopBroker(1)
+      yield* retireShop("shop1", 1)
+      file.removeShop("shop1")
+      assert.strictEqual(yield* reload, "no flow has changed")
+      central.write("prices", "c")
+      yield* sell("shop2", "shop3")
+      for (const shop of ["shop2", "shop3"]) yield* untilPrices(shop, "abc")
+      assert.deepStrictEqual(log.filter((line) => FAILOVER_WORDS.test(line)), [])
+    }))
 })

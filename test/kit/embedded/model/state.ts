@@ -45,6 +45,7 @@ export interface ModelOptions {
   readonly brokers: number
   readonly kip1289: boolean
   readonly kip848?: boolean
+  readonly kip1242?: boolean
   /** Finalized transaction.version. */
   readonly transactionVersion: 0 | 1 | 2
   /** Finalized metadata.version. */

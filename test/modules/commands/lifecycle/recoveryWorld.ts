@@ -15,7 +15,7 @@ import { startService } from "../../../../src/service/service.ts"
 import { composeFirstFile } from "../../../../src/commands/init/init.ts"
 import { decodeRecords } from "../../../../src/kafka/wire/batch/records.ts"
 import type { Plain } from "../../../kit/configFile.ts"
-import { makeEmbedded } from "../../../kit/embedded/embedded.ts"
+import { type EmbeddedOptions, makeEmbedded } from "../../../kit/embedded/embedded.ts"
 import { offsetKey } from "../../../kit/embedded/model/groupOffsets.ts"
 import { deleteTopic, growTopic } from "../../../kit/embedded/model/topics.ts"
 import { makeWorkFolder } from "../../../kit/paths.ts"
@@ -24,14 +24,8 @@ const pipeline = await Effect.runPromise(loadPipeline)
 
 /** Each record's value is one letter, and only partition 0 is used. */
 export const startCluster = Effect.fnUntraced(
-  function*(name: string, seed: number, brokers: number, transactionVersion: 1 | 2 = 2) {
-    const cluster = yield* makeEmbedded({
-      clusterId: `recovery-${name}`,
-      seed,
-      brokers,
-      kip848: true,
-      transactionVersion
-    })
+  function*(name: string, seed: number, brokers: number, options: EmbeddedOptions = {}) {
+    const cluster = yield* makeEmbedded({ clusterId: `recovery-${name}`, seed, brokers, kip848: true, ...options })
     const { groups, topics } = cluster.state
     const recordsOf = (topic: string) =>
       (topics.get(topic)?.partitions[0]?.log.batches ?? []).filter(({ view }) => !view.isControl)
@@ -97,7 +91,7 @@ export const makeRecoveryWorld = Effect.fnUntraced(
   function*(topics: ReadonlyArray<string> = [], settings: Plain = {}, brokers = 1, transactionVersion: 1 | 2 = 2) {
     const [east, west] = [
       yield* startCluster("east", 1, brokers),
-      yield* startCluster("west", 2, brokers, transactionVersion)
+      yield* startCluster("west", 2, brokers, { transactionVersion })
     ]
     for (const topic of ["orders", ...topics]) east.write(topic, "abc")
     yield* east.consumeThrough("app", "orders", "c")
