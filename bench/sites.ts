@@ -25,6 +25,7 @@ import { type Site, startSite } from "./sites/clusters.ts"
 import { type Chain, type ChainMirror, MIRRORS, PRICES, SALES } from "./sites/mirrors.ts"
 
 const PARTITIONS = 3
+const MIRROR_TITLES = { onceover: "onceover", mm2: "MirrorMaker 2" }
 const API_NAMES = new Map(makeHandlers(true, true).values().map(({ api }) => [api.key, api.name]))
 
 const { values } = parseArgs({
@@ -47,6 +48,9 @@ if (![...counts, settleSeconds, seconds].every((value) => Number.isInteger(value
 if (mirrorName !== "onceover" && mirrorName !== "mm2") throw new Error("--mirror must be onceover or mm2")
 if (!["real", "embedded"].includes(values.kafka)) throw new Error("--kafka must be real or embedded")
 
+/** Standard output has only the table. */
+const log = (message: string): void => console.error(`${process.uptime().toFixed(0).padStart(5)} s  ${message}`)
+
 const fill = async (site: Site, topic: string): Promise<void> => {
   await createTopic(site, topic, { partitions: PARTITIONS })
   await load(site, makeRecords({ topic, count: PARTITIONS, partitions: PARTITIONS }))
@@ -63,6 +67,7 @@ const awaitCopies = async ({ centre, sites }: Chain, mirror: ChainMirror): Promi
       timeoutMs: 600_000,
       everyMs: 1_000
     })
+    log(`${topic} is on ${cluster.alias}`)
   }
 }
 
@@ -84,6 +89,7 @@ const measureWindow = async ({ centre, sites }: Chain, site: Site, { pid }: Chai
   await sleep(seconds * 1_000)
   if (values.details) [site, centre].forEach(printDetails)
   return [
+    MIRROR_TITLES[mirrorName],
     sites.length,
     `${(sumTraffic(site, "bytes") / 1_000).toFixed(2)} kB/s, ${site.meter.connections} connections`,
     (sumTraffic(centre, "requests") / sites.length).toFixed(2),
@@ -107,6 +113,7 @@ const measure = Effect.fnUntraced(function*(count: number) {
   return yield* Effect.promise(async () => {
     await fill(centre, PRICES)
     for (const site of chain.sites) await fill(site, SALES)
+    log(`starting ${mirrorName} for ${count} sites`)
     const mirror = await MIRRORS[mirrorName](chain)
     return await awaitCopies(chain, mirror).then(() => measureWindow(chain, first, mirror)).finally(mirror.stop)
   })
@@ -114,8 +121,10 @@ const measure = Effect.fnUntraced(function*(count: number) {
 
 // Users run the bundle, which needs less memory than the sources.
 execFileSync(process.execPath, [join(projectRoot, "scripts/bundle.ts")])
-console.log("| sites | one site's link | requests/s to the centre for each site | their traffic | memory | cores |")
-console.log("| --- | --- | --- | --- | --- | --- |")
+console.log(
+  "| mirror | sites | one site's link | requests/s to the centre for each site | their traffic | memory | cores |"
+)
+console.log("| --- | --- | --- | --- | --- | --- | --- |")
 for (const count of counts) console.log(`| ${await Effect.runPromise(measure(count))} |`)
 console.log(`\n${describeConditions(process.argv.slice(2), "npm run bench -- sites")}`)
 // Connections through the meters may still be open.

@@ -32,6 +32,9 @@ const startOwn = async (chain: Chain): Promise<ChainMirror> => {
   return { pid, output, stop: dispose }
 }
 
+/** As in Kafka's connect-mirror-maker.sh. A larger heap would only fill with garbage. */
+const PEER_JVM = ["-Xms256m", "-Xmx2g"]
+
 /** It does nothing but copy records, which favors it. */
 const startPeer = (chain: Chain): Promise<ChainMirror> => {
   const all = [chain.centre, ...chain.sites]
@@ -44,10 +47,11 @@ const startPeer = (chain: Chain): Promise<ChainMirror> => {
         [`${source}->${target}.topics`, topics]
       ])
     ),
+    "plugin.discovery": "service_load",
     "emit.heartbeats.enabled": "false",
     "emit.checkpoints.enabled": "false",
     "sync.topic.acls.enabled": "false"
-  }, ["-Xmx8g"])
+  }, PEER_JVM)
 }
 
 export const MIRRORS = { onceover: startOwn, mm2: startPeer } as const

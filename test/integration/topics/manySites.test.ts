@@ -113,7 +113,9 @@ it.live("the guide collects every sale once, while shops go offline, return, and
       )
     /** Runs the page's command for each of the shop's flows. */
     const runForShop = (command: string, shop: string, expect?: (flow: string) => Expectation) =>
-      Effect.all(listShopFlows(shop).map((flow) => reader.run(`${command} ${flow}`, expect?.(flow))), { concurrency: 2 })
+      Effect.all(listShopFlows(shop).map((flow) => reader.run(`${command} ${flow}`, expect?.(flow))), {
+        concurrency: 2
+      })
     const waitForFlow = (flow: string, text: RegExp) =>
       reader.waitForStatus(
         `${flow} to show ${text}`,

@@ -185,48 +185,51 @@ describe("one service for many shops", () => {
       }))
   }
 
-  itVirtual("keeps showing the steps for a reinstalled shop that rejects the old cluster id, in two processes", () =>
-    Effect.gen(function*() {
-      const { central, file, log, open, reload, retire, sell, shops, start, untilPrices } = yield* makeWorld
-      for (const shop of ["shop1", "shop2", "shop3"]) yield* open(shop, { kip1242: true })
-      const processes = [yield* start, yield* start]
-      yield* sell("shop1", "shop2", "shop3")
-      yield* untilPrices("shop2", "ab")
-      const reinstalled = listShopFlows("shop2")
-      shops.get("shop2")!.rebuild("reinstalled")
-      shops.get("shop2")!.createTopic("sales")
-      for (const wait of ["1 minute", "2 minutes"] as const) {
-        yield* Effect.sleep(wait)
-        const flows = (yield* Effect.forEach(processes, ({ status }) => status)).flatMap(({ flows }) => flows)
-        for (const { name, offline, summary } of flows.filter(({ name }) => reinstalled.includes(name))) {
-          assert.isUndefined(offline, name)
-          assert.match(JSON.stringify(summary!.nextSteps), new RegExp(`retire \\S+ --flow ${name} --yes`))
+  itVirtual(
+    "keeps showing the steps for a reinstalled shop that rejects the old cluster id, in two processes",
+    () =>
+      Effect.gen(function*() {
+        const { central, file, log, open, reload, retire, sell, shops, start, untilPrices } = yield* makeWorld
+        for (const shop of ["shop1", "shop2", "shop3"]) yield* open(shop, { kip1242: true })
+        const processes = [yield* start, yield* start]
+        yield* sell("shop1", "shop2", "shop3")
+        yield* untilPrices("shop2", "ab")
+        const reinstalled = listShopFlows("shop2")
+        shops.get("shop2")!.rebuild("reinstalled")
+        shops.get("shop2")!.createTopic("sales")
+        for (const wait of ["1 minute", "2 minutes"] as const) {
+          yield* Effect.sleep(wait)
+          const flows = (yield* Effect.forEach(processes, ({ status }) => status)).flatMap(({ flows }) => flows)
+          for (const { name, offline, summary } of flows.filter(({ name }) => reinstalled.includes(name))) {
+            assert.isUndefined(offline, name)
+            assert.match(JSON.stringify(summary!.nextSteps), new RegExp(`retire \\S+ --flow ${name} --yes`))
+          }
         }
-      }
 
-      const retireShop = Effect.fnUntraced(function*(shop: string, exitCode: number) {
-        file.configure(listShopFlows(shop), { enabled: false })
-        assert.strictEqual(yield* reload, `stopped ${shop}-sales, ${shop}-prices`)
-        for (const flow of listShopFlows(shop)) {
-          const { code, err, out } = yield* retire(flow)
-          assert.strictEqual(code, exitCode, out + err)
-          assert.include(out, `flow ${flow}: deleted`, err)
-          log.push(out)
-        }
+        const retireShop = Effect.fnUntraced(function*(shop: string, exitCode: number) {
+          file.configure(listShopFlows(shop), { enabled: false })
+          assert.strictEqual(yield* reload, `stopped ${shop}-sales, ${shop}-prices`)
+          for (const flow of listShopFlows(shop)) {
+            const { code, err, out } = yield* retire(flow)
+            assert.strictEqual(code, exitCode, out + err)
+            assert.include(out, `flow ${flow}: deleted`, err)
+            log.push(out)
+          }
+        })
+        yield* retireShop("shop2", 0)
+        file.configure(reinstalled, { enabled: undefined })
+        file.configure(["shop2-sales"], { "on.target.in.use": "continue" })
+        assert.strictEqual(yield* reload, "started shop2-sales, shop2-prices")
+        yield* sell("shop1", "shop2", "shop3")
+
+        shops.get("shop1")!.stopBroker(1)
+        yield* retireShop("shop1", 1)
+        file.removeShop("shop1")
+        assert.strictEqual(yield* reload, "no flow has changed")
+        central.write("prices", "c")
+        yield* sell("shop2", "shop3")
+        for (const shop of ["shop2", "shop3"]) yield* untilPrices(shop, "abc")
+        assert.deepStrictEqual(log.filter((line) => FAILOVER_WORDS.test(line)), [])
       })
-      yield* retireShop("shop2", 0)
-      file.configure(reinstalled, { enabled: undefined })
-      file.configure(["shop2-sales"], { "on.target.in.use": "continue" })
-      assert.strictEqual(yield* reload, "started shop2-sales, shop2-prices")
-      yield* sell("shop1", "shop2", "shop3")
-
-      shops.get("shop1")!.stopBroker(1)
-      yield* retireShop("shop1", 1)
-      file.removeShop("shop1")
-      assert.strictEqual(yield* reload, "no flow has changed")
-      central.write("prices", "c")
-      yield* sell("shop2", "shop3")
-      for (const shop of ["shop2", "shop3"]) yield* untilPrices(shop, "abc")
-      assert.deepStrictEqual(log.filter((line) => FAILOVER_WORDS.test(line)), [])
-    }))
+  )
 })
