@@ -171,7 +171,7 @@ layer(Chromium.layer)("the page", (it) => {
       yield* promised(() => page.getByLabel("Search topics of migration").fill("TEAM-29"))
       assert.strictEqual(yield* promised(() => rows.count()), 5)
       const markup = "<img src=x>"
-      const findings = [{ ...strayWrite("events-149"), message: markup, text: markup }]
+      const findings = [{ ...strayWrite("events-149"), message: markup }]
       stand.status = status({ ...MIGRATING, failover: { ...HALF_MOVED, findings } })
       yield* waited("the new finding", async () => (await rows.first().innerText()).includes(markup))
       assert.strictEqual(yield* promised(() => rows.count()), 5)

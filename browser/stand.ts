@@ -3,8 +3,7 @@ import { Effect, type Scope } from "effect"
 import { type Browser, chromium, type Page } from "playwright-core"
 import type { HistoryDocument } from "../src/metrics/history.ts"
 import { serveHttp } from "../src/metrics/http.ts"
-import type { StatusInput } from "../src/metrics/status.ts"
-import { addSummaries } from "../test/kit/statusDocuments.ts"
+import { addSummaries, type Status } from "../test/kit/statusDocuments.ts"
 
 /** What a browser as root in a closed network needs. */
 const FLAGS = [
@@ -27,16 +26,16 @@ export const launch: Effect.Effect<Browser, never, Scope.Scope> = Effect.acquire
 export interface Stand {
   readonly url: string
   /** What the service says from now on; null: it answers 500. */
-  status: StatusInput | null
+  status: Status | null
   history: HistoryDocument
 }
 
 export const serve = (
-  status: StatusInput,
+  status: Status,
   history: HistoryDocument
 ): Effect.Effect<Stand, never, Scope.Scope> =>
   Effect.gen(function*() {
-    const now = { status: status as StatusInput | null, history }
+    const now = { status: status as Status | null, history }
     const { url } = yield* Effect.orDie(serveHttp({
       host: "127.0.0.1",
       port: 0,

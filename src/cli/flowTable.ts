@@ -1,40 +1,37 @@
 /** Renders the table with which `status` opens if a service has many flows. */
 import type { FlowStatus } from "../metrics/status.ts"
-import type { SummaryStatus } from "../metrics/summaryStatus.ts"
 import { hasNoTopics } from "../service/summary/facts.ts"
 import { sum } from "../util/sum.ts"
 import { formatSpan, listFirst } from "../util/text.ts"
 import { compareNames, describeRest, type Detail, takeShown } from "./detail.ts"
 import { table } from "./table.ts"
 
-export type SummarizedFlow = FlowStatus & { readonly summary: SummaryStatus }
-
 /** More flows than this get the table. The status page has the same limit. */
 export const MAX_UNTABULATED = 3
 
 /** The worst cause that someone should act on. */
-export const findTrouble = ({ summary }: SummarizedFlow) => summary.causes.find(({ isOffline }) => isOffline !== true)
+export const findTrouble = ({ summary }: FlowStatus) => summary.causes.find(({ isOffline }) => isOffline !== true)
 
 /** After `reverse`, both directions see an outage, but only one of them can fail over. */
 export const hasTopics = (flow: FlowStatus): boolean => !hasNoTopics(flow)
 
-const rankFlow = (flow: SummarizedFlow): number => {
+const rankFlow = (flow: FlowStatus): number => {
   const trouble = findTrouble(flow)
   if (trouble !== undefined) return trouble.severity === "warning" ? 3 : 4
   return flow.offline !== undefined ? 2 : Number(flow.summary.isPromoted || flow.state !== "running")
 }
 
 /** The worst first. */
-export const compareFlows = (a: SummarizedFlow, b: SummarizedFlow): number =>
+export const compareFlows = (a: FlowStatus, b: FlowStatus): number =>
   rankFlow(b) - rankFlow(a) || Number(hasTopics(b)) - Number(hasTopics(a))
 
 /** When the cluster that has been silent for longer last responded. Null if that is unknown. */
-const findContact = ({ contacts = [], offline }: FlowStatus): number | null => {
+const findContact = ({ contacts, offline }: FlowStatus): number | null => {
   const times = contacts.filter(({ cluster }) => cluster === (offline?.cluster ?? cluster)).map(({ at }) => at)
   return times.length > 0 && times.every((at) => at !== null) ? Math.min(...times.map(Date.parse)) : null
 }
 
-const compareRows = (a: SummarizedFlow, b: SummarizedFlow): number =>
+const compareRows = (a: FlowStatus, b: FlowStatus): number =>
   compareFlows(a, b) || (a.offline && b.offline ? (findContact(a) ?? 0) - (findContact(b) ?? 0) : 0) ||
   (b.lagSeconds ?? 0) - (a.lagSeconds ?? 0) || compareNames(a.name, b.name)
 
@@ -52,8 +49,8 @@ const formatLag = (flow: FlowStatus): string => {
 
 const MAX_CAUSE_LENGTH = 48
 
-const toRow = (flow: SummarizedFlow, wallMs: number, detail: Detail): ReadonlyArray<string> => {
-  const { lagSeconds = null, name, offline, source, state, summary } = flow
+const toRow = (flow: FlowStatus, wallMs: number, detail: Detail): ReadonlyArray<string> => {
+  const { lagSeconds, name, offline, source, state, summary } = flow
   const contactMs = findContact(flow)
   const cause = (findTrouble(flow) ?? summary.causes[0])?.headline ?? (summary.isPromoted ? "it has failed over" : "")
   return [
@@ -67,7 +64,7 @@ const toRow = (flow: SummarizedFlow, wallMs: number, detail: Detail): ReadonlyAr
 }
 
 export const renderFlowTable = (
-  flows: ReadonlyArray<SummarizedFlow>,
+  flows: ReadonlyArray<FlowStatus>,
   wallMs: number,
   detail: Detail,
   maxRows: number
@@ -81,7 +78,7 @@ export const renderFlowTable = (
 }
 
 /** One sentence for the flows that need attention, and one for the sites that are offline. */
-export const announceFlows = (flows: ReadonlyArray<SummarizedFlow>): ReadonlyArray<string> => {
+export const announceFlows = (flows: ReadonlyArray<FlowStatus>): ReadonlyArray<string> => {
   const troubled = flows.filter((flow) => findTrouble(flow) !== undefined).length
   const sites = [...new Set(flows.flatMap(({ offline }) => offline === undefined ? [] : `"${offline.cluster}"`))]
   const running = flows.filter(({ offline, state }) => state === "running" && offline === undefined).length

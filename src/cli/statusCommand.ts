@@ -1,13 +1,12 @@
 /** `onceover status`: fetches /status from a running service, and prints it once or until it is stopped. */
-import { Effect, Exit, Schedule, Schema } from "effect"
+import { Effect, Exit, Option, Schedule, Schema } from "effect"
 import { unescape } from "node:querystring"
 import { REVERSE_SUFFIX } from "../config/flowSettings.ts"
 import type { ResolvedConfig } from "../config/types.ts"
 import { partitionNameOf } from "../kafka/wire/partitionName.ts"
 import { hasStrayUserInfo, HIDDEN, holdsSecret } from "../kafka/wire/settings.ts"
-import { type FlowStatus, StatusDocument, type StatusInput } from "../metrics/status.ts"
+import { type FlowStatus, StatusDocument, type StatusInput, TOPIC_STATES } from "../metrics/status.ts"
 import { MAX_USUAL_LAG_SECONDS } from "../service/summary/conditions.ts"
-import { inferSummary } from "../service/summary/earlierRelease.ts"
 import { escapeControls, escapeDocument, escapeStrings } from "../util/escapeControls.ts"
 import { plainError } from "../util/plainError.ts"
 import { pluralize } from "../util/plural.ts"
@@ -35,8 +34,7 @@ import {
   findTrouble,
   hasTopics,
   MAX_UNTABULATED,
-  renderFlowTable,
-  type SummarizedFlow
+  renderFlowTable
 } from "./flowTable.ts"
 import { guaranteeLines } from "./guaranteeLines.ts"
 import { announceFlow, renderSummary, renderSymptoms, renderWarnings } from "./summaryLines.ts"
@@ -87,6 +85,16 @@ const toAuthHeader = ({ password, username }: URL): Readonly<Record<string, stri
     : { authorization: `Basic ${Buffer.from(`${unescape(username)}:${unescape(password)}`).toString("base64")}` }
 
 const decode = Schema.decodeUnknownEffect(Schema.fromJsonString(StatusDocument))
+const decodeService = Schema.decodeUnknownOption(
+  Schema.fromJsonString(Schema.Struct({ service: StatusDocument.fields.service }))
+)
+
+const describeUnreadable = ({ href }: URL, text: string): string =>
+  Option.match(decodeService(text), {
+    onNone: () => `${href} did not return an onceover status document`,
+    onSome: ({ service }) =>
+      `${href} is served by onceover ${escapeControls(service.version)}, whose status this release cannot read. Run the status command of that release, or open its status page`
+  })
 
 /** The address at which this machine reaches the service of a file. Returns a message if the file does not determine one. */
 const locateService = ({ http, path }: ResolvedConfig): URL | string => {
@@ -122,7 +130,7 @@ export const fetchStatus = Effect.fnUntraced(function*(
       })
   })
   const status = yield* decode(text).pipe(
-    Effect.mapError(() => new StatusError({ what: `${url.href} did not return an onceover status document` }))
+    Effect.mapError(() => new StatusError({ what: describeUnreadable(url, text) }))
   )
   return { text, status }
 })
@@ -163,21 +171,18 @@ type Partition = FlowStatus["partitions"][number]
 const hasCurrentLatency = ({ lag, latencySeconds, rate }: Partition): boolean =>
   rate > 0 && (lag !== 0 || (latencySeconds ?? 0) <= MAX_USUAL_LAG_SECONDS)
 
-/** The topics that are not in the state "mirroring". Older services list them only as paused. */
-const listStopped = ({ pausedTopics = [], topics = [] }: FlowStatus): ReadonlyMap<string, string> =>
-  new Map([
-    ...pausedTopics.map((topic) => [topic, "paused"] as const),
-    ...topics.flatMap(({ state, topic }) => state === "promoted" ? [[topic, state] as const] : [])
-  ])
+/** The topics that are not in the state "mirroring". */
+const listStopped = ({ topics }: FlowStatus): ReadonlyMap<string, string> =>
+  new Map(topics.filter(({ state }) => state !== "mirroring").map(({ state, topic }) => [topic, state]))
 
 const formatPartitionState = (
   stopped: ReadonlyMap<string, string>,
-  { blockedIn, isUnknown, lastKnownLag, reason, reasonDetail, state, topic }: Partition,
+  { blockedIn, isUnknown, lastKnownLag, reason, state, topic }: Partition,
   detail: Detail
 ): string =>
   // In an outage, every partition has the reason that the summary gives.
   reason !== null && (detail === "full" || lastKnownLag === undefined)
-    ? `${state}: ${reasonDetail?.message ?? reason}${blockedIn === undefined ? "" : ` (in instance ${blockedIn})`}`
+    ? `${state}: ${reason}${blockedIn === undefined ? "" : ` (in instance ${blockedIn})`}`
     : state === "running"
     ? stopped.get(topic) ?? (lastKnownLag === undefined && isUnknown !== true ? state : "unknown")
     : state
@@ -220,7 +225,7 @@ const formatPartitions = (flow: FlowStatus, detail: Detail): string => {
 const formatProgress = (flow: FlowStatus): string => {
   const latencies = flow.partitions.filter(hasCurrentLatency).flatMap((p) => p.latencySeconds ?? [])
   const latency = latencies.length === 0 ? "" : `, latency ${seconds(Math.max(...latencies))}`
-  const age = (flow.lagSeconds ?? 0) > 0 ? ` (${seconds(flow.lagSeconds ?? null)})` : ""
+  const age = (flow.lagSeconds ?? 0) > 0 ? ` (${seconds(flow.lagSeconds)})` : ""
   const lags = flow.partitions.flatMap((p) => p.lag ?? [])
   const lag = number(lags.length === 0 ? null : sum(lags))
   const unknown = lags.length === 0 ? 0 : flow.partitions.length - lags.length
@@ -232,8 +237,8 @@ const formatProgress = (flow: FlowStatus): string => {
 const formatExceptions = ({ totals }: FlowStatus): ReadonlyArray<string> => {
   const all: ReadonlyArray<readonly [number, string]> = [
     [totals.recordsRepaired, "repaired"],
-    [totals.recordsSkipped - (totals.loopsPrevented ?? 0), "skipped"],
-    [totals.loopsPrevented ?? 0, "not sent back to the cluster that they came from"],
+    [totals.recordsSkipped - totals.loopsPrevented, "skipped"],
+    [totals.loopsPrevented, "not sent back to the cluster that they came from"],
     [totals.deadLetters, "sent to the dead-letter topic"],
     [totals.sourceGapRecords, "deleted from the source before they were mirrored"]
   ]
@@ -241,13 +246,11 @@ const formatExceptions = ({ totals }: FlowStatus): ReadonlyArray<string> => {
   return some.length === 0 ? [] : [`records    ${some.join(", ")}`]
 }
 
-const formatTopicStates = (flow: FlowStatus, detail: Detail): ReadonlyArray<string> => {
-  const mirroring =
-    flow.topics?.flatMap(({ state, topic }) => state === "mirroring" ? [[topic, state] as const] : []) ?? []
-  return [...Map.groupBy([...mirroring, ...listStopped(flow)], ([, state]) => state)].map(([state, topics]) =>
-    `${state.padEnd(10)} ${listNames(topics.map(([topic]) => topic), detail)}`
-  )
-}
+const formatTopicStates = ({ topics }: FlowStatus, detail: Detail): ReadonlyArray<string> =>
+  TOPIC_STATES.flatMap((wanted) => {
+    const names = topics.filter(({ state }) => state === wanted).map(({ topic }) => topic)
+    return names.length === 0 ? [] : [`${wanted.padEnd(10)} ${listNames(names, detail)}`]
+  })
 
 const formatThrottling = ({ throttling = [] }: FlowStatus): ReadonlyArray<string> =>
   throttling.map(({ cluster, quota, seconds: total }) =>
@@ -266,10 +269,10 @@ const formatMasks = ({ masks = [] }: FlowStatus, detail: Detail): ReadonlyArray<
   ).map((line) => `masks      ${line}`)
 
 /** `isOutOfDate`: its offsets were all synced, but too long ago for its figures to hold. */
-type JudgedGroup = NonNullable<FlowStatus["groups"]>[number] & { readonly isOutOfDate: boolean }
+type JudgedGroup = FlowStatus["groups"][number] & { readonly isOutOfDate: boolean }
 
 /** In /status, a group's `ready` covers only its offsets. The failover check may know of another obstacle. */
-const judgeGroups = ({ failover, groups = [] }: FlowStatus): ReadonlyArray<JudgedGroup> => {
+const judgeGroups = ({ failover, groups }: FlowStatus): ReadonlyArray<JudgedGroup> => {
   const stopped = new Set(
     failover?.findings.flatMap(({ outcome, subject }) =>
       outcome === "stops" && subject.kind === "group" ? [subject.name] : []
@@ -314,18 +317,18 @@ const formatGroups = (groups: ReadonlyArray<JudgedGroup>, detail: Detail): Reado
     )
   ]
 
-type Task = NonNullable<FlowStatus["control"]>[number]
+type Task = FlowStatus["control"][number]
 
 /** The summary has a task's problems, and the failover check may have its notes. */
-const listOwnReasons = ({ failover }: FlowStatus, { reasonDetails, reasons, state }: Task): ReadonlyArray<string> => {
+const listOwnReasons = ({ failover }: FlowStatus, { reasonDetails, state }: Task): ReadonlyArray<string> => {
   if (state === "problem") return []
   const shown = new Set(failover?.findings.map(({ message }) => message))
-  return reasonDetails?.filter(({ message }) => !shown.has(message)).map(renderAdviceStatus) ?? reasons
+  return reasonDetails.filter(({ message }) => !shown.has(message)).map(renderAdviceStatus)
 }
 
 /** In a brief report, the tasks that report the same share a line. */
 const formatControl = (flow: FlowStatus, detail: Detail): ReadonlyArray<string> => {
-  const reports = (flow.control ?? []).flatMap((one) => {
+  const reports = flow.control.flatMap((one) => {
     const { task } = one
     const state = one.isUnknown ? "unknown" : one.state
     const reasons = shortenLines(listOwnReasons(flow, one), detail, 2)
@@ -354,7 +357,7 @@ const formatFailover = (flow: FlowStatus, detail: Detail): ReadonlyArray<string>
 
 const formatContact = ({ contacts, offline }: FlowStatus, wallMs: number): ReadonlyArray<string> => {
   if (offline === undefined) return []
-  const at = contacts?.find(({ cluster }) => cluster === offline.cluster)?.at ?? null
+  const at = contacts.find(({ cluster }) => cluster === offline.cluster)?.at ?? null
   const when = at === null
     ? "has not responded to this process"
     : `last responded at ${formatMoment(Date.parse(at), wallMs)}`
@@ -363,9 +366,6 @@ const formatContact = ({ contacts, offline }: FlowStatus, wallMs: number): Reado
 
 /** Nothing for a lone process. */
 const formatProcesses = ({ processes }: FlowStatus, detail: Detail): ReadonlyArray<string> => {
-  if (processes === undefined) {
-    return ["scope      Positions and lag cover the whole flow. The other figures and states are this process's own."]
-  }
   if (processes === null) return ["processes  unknown"]
   const lines = processes.map(({ host, instance, isSelf, url }) =>
     `${instance ?? "a process"} on ${host}${isSelf ? " (this process)" : ""}${url === null ? "" : `: ${url}`}`
@@ -376,7 +376,7 @@ const formatProcesses = ({ processes }: FlowStatus, detail: Detail): ReadonlyArr
   ]
 }
 
-const renderFlow = (flow: SummarizedFlow, detail: Detail, wallMs: number, isFirst: boolean): string => {
+const renderFlow = (flow: FlowStatus, detail: Detail, wallMs: number, isFirst: boolean): string => {
   const heading = `${flow.name}  ${flow.source} -> ${flow.target}`
   if (detail !== "full" && !isFirst && !hasTopics(flow) && flow.summary.causes.length === 0) {
     return `${heading}  has no topics in this direction`
@@ -412,7 +412,7 @@ const renderFlow = (flow: SummarizedFlow, detail: Detail, wallMs: number, isFirs
 }
 
 /** One sentence for each flow that does not simply run, the worst first. */
-const makeHeadlines = (flows: ReadonlyArray<SummarizedFlow>): ReadonlyArray<string> => {
+const makeHeadlines = (flows: ReadonlyArray<FlowStatus>): ReadonlyArray<string> => {
   const lines = flows.flatMap(({ name, state, summary }) => announceFlow(name, state, summary))
   return lines.length === 0 ? ["Every flow is running."] : lines
 }
@@ -423,19 +423,16 @@ const TABLE_ROWS = 80
 export const renderStatus = (document: StatusDocument, detail: Detail = "full"): string => {
   const { service, startedAt, uptimeSeconds } = document
   const wallMs = Date.parse(startedAt) + uptimeSeconds * 1000
-  const flows = document.flows.map((flow) =>
-    escapeStrings({ ...flow, summary: flow.summary ?? inferSummary(document, flow) })
-  )
-    .toSorted(compareFlows)
+  const flows = document.flows.map((flow) => escapeStrings({ ...flow })).toSorted(compareFlows)
   const hasTable = flows.length > MAX_UNTABULATED
   const detailed = hasTable && detail !== "full" ? flows.filter(findTrouble).slice(0, 1) : flows
   const top = [
     ...hasTable ? announceFlows(flows) : makeHeadlines(flows),
     escapeStrings(`${service.name} ${service.version}, up for ${number(uptimeSeconds)} s`)
   ]
-  const hint = pointToReference(detailed.flatMap(({ control = [], failover }) => [
+  const hint = pointToReference(detailed.flatMap(({ control, failover }) => [
     ...failover?.findings ?? [],
-    ...control.flatMap(({ reasonDetails = [] }) => reasonDetails)
+    ...control.flatMap(({ reasonDetails }) => reasonDetails)
   ]))
   const sections = [
     top.join("\n"),

@@ -14,7 +14,7 @@ const label = (name: string, lines: ReadonlyArray<string>): string =>
   lines.join("\n").split("\n").map((line, n) => (n === 0 ? name : "").padEnd(LABEL_WIDTH) + line).join("\n")
 
 const describeOnset = ({ mayBeOlder, since }: CauseStatus, wallMs: number): string =>
-  since === null ? "" : `, since ${formatMoment(Date.parse(since), wallMs)}${mayBeOlder ? " or earlier" : ""}`
+  `, since ${formatMoment(Date.parse(since), wallMs)}${mayBeOlder ? " or earlier" : ""}`
 
 const explainCause = (cause: CauseStatus, detail: Detail, wallMs: number): ReadonlyArray<string> => {
   const { evidence, headline, symptoms } = cause
@@ -31,15 +31,10 @@ const renderAnswer = (name: string, { details, verdict }: AnswerStatus): string 
 const renderSteps = (steps: ReadonlyArray<RemedyLine>): ReadonlyArray<string> =>
   steps.length === 0 ? [] : [label("next", steps.map(renderRemedyLine))]
 
-/** A service of 0.8.0 or earlier has the first cause's remedy only in `nextSteps`. */
-const findSteps = ({ causes, nextSteps }: SummaryStatus, cause: CauseStatus): ReadonlyArray<RemedyLine> =>
-  cause.remedyLines ?? (cause === causes[0] ? nextSteps : cause.evidence?.remedyLines ?? [])
-
-const renderCauses = (summary: SummaryStatus, detail: Detail, wallMs: number): ReadonlyArray<string> => {
-  const { causes, nextSteps } = summary
+const renderCauses = ({ causes, nextSteps }: SummaryStatus, detail: Detail, wallMs: number): ReadonlyArray<string> => {
   const renderCause = (name: string, cause: CauseStatus): ReadonlyArray<string> => [
     label(name, explainCause(cause, detail, wallMs)),
-    ...renderSteps(findSteps(summary, cause))
+    ...renderSteps(cause.remedyLines)
   ]
   if (causes.length === 0) return renderSteps(nextSteps)
   if (causes.length === 1) return causes.flatMap((cause) => renderCause(cause.severity, cause))

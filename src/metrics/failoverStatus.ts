@@ -49,7 +49,7 @@ export const FindingCause = Schema.Struct({
 })
 export type FindingCause = typeof FindingCause.Type
 
-/** A finding as the commands' `--json` has it in `findingDetails`, and as one line of text. */
+/** A finding as the commands' `--json` has it in `findingDetails`, with its remedies laid out. */
 export const FindingStatus = Schema.Struct({
   code: Schema.String,
   severity: Schema.Literals(["problem", "risk", "warning", "note"]),
@@ -57,17 +57,15 @@ export const FindingStatus = Schema.Struct({
   message: Schema.String,
   records: Schema.NullOr(Schema.Number),
   remedies: Remedies,
-  /** Only for some findings. Absent in older versions. */
+  /** Only for some findings. */
   cause: Schema.optionalKey(FindingCause),
-  /** The remedies as they are shown. Absent in older versions. */
-  remedyLines: Schema.optionalKey(Schema.Array(RemedyLine)),
+  /** The remedies as they are shown. */
+  remedyLines: Schema.Array(RemedyLine),
   /** Set if an earlier check found it, at this time in ISO 8601, and the checks since could not read enough to rule it out. */
   foundAt: Schema.optionalKey(Schema.String),
   /** What `promote` would do about it. */
   outcome: Schema.Literals(["stops", "allowed", "reported"]),
-  allow: Schema.NullOr(Schema.String),
-  /** The message with its remedies. */
-  text: Schema.String
+  allow: Schema.NullOr(Schema.String)
 })
 
 export const TopicLocation = Schema.Struct({
@@ -100,7 +98,7 @@ export const FailoverStatus = Schema.Struct({
   findings: Schema.Array(FindingStatus),
   topics: Schema.Array(TopicLocation),
   groups: Schema.Array(GroupLocation),
-  /** Every group was synced at this time or later, in ISO 8601. Null if that is unknown. Absent in older versions. */
-  groupsSyncedAt: Schema.optionalKey(Schema.NullOr(Schema.String))
+  /** Every group was synced at this time or later, in ISO 8601. Null if that is unknown. */
+  groupsSyncedAt: Schema.NullOr(Schema.String)
 })
 export type FailoverStatus = typeof FailoverStatus.Type

@@ -23,8 +23,8 @@ export class PartitionStatus extends Schema.Class<PartitionStatus>("PartitionSta
   lag: Schema.NullOr(Schema.Number),
   /** Set while `lag` is null because the source has not reported it lately. */
   lastKnownLag: Schema.optionalKey(Schema.Number),
-  /** The age of the oldest record that is not mirrored yet: 0 when caught up, null while unknown. Absent in older versions. */
-  lagSeconds: Schema.optionalKey(Schema.NullOr(Schema.Number)),
+  /** The age of the oldest record that is not mirrored yet: 0 when caught up, null while unknown. */
+  lagSeconds: Schema.NullOr(Schema.Number),
   /** Records per second over the last 5 to 10 seconds. While the flow has several processes, it counts source offsets. */
   rate: Schema.Number,
   /**
@@ -35,8 +35,8 @@ export class PartitionStatus extends Schema.Class<PartitionStatus>("PartitionSta
   state: Schema.Literals(PARTITION_STATES),
   /** Why the partition is blocked, such as the offset and the target's error. */
   reason: Schema.NullOr(Schema.String),
-  /** The reason with its remedy set apart, if that is a command. */
-  reasonDetail: Schema.optionalKey(AdviceStatus),
+  /** What to do about that, if it has a remedy. */
+  remedyLines: Schema.optionalKey(AdviceStatus.fields.remedyLines),
   /** The instance id of the process in which it is blocked, if that is another one. */
   blockedIn: Schema.optionalKey(Schema.String),
   /** It is not known to be blocked, but may be: this process does not run the flow, cannot use the target, or knows too little. */
@@ -44,11 +44,11 @@ export class PartitionStatus extends Schema.Class<PartitionStatus>("PartitionSta
 }) {}
 
 export const ProcessStatus = Schema.Struct({
-  /** Its instance id. Null if an earlier release has not announced that. */
+  /** Its instance id. Null if it has not announced that. */
   instance: Schema.NullOr(Schema.String),
   /** The name or address of its machine. */
   host: Schema.String,
-  /** Its status page. Null if it serves none, or runs an earlier release. */
+  /** Its status page. Null if it serves none, or has not announced it. */
   url: Schema.NullOr(Schema.String),
   isSelf: Schema.Boolean
 })
@@ -75,7 +75,7 @@ export const TotalsStatus = Schema.Struct({
   /** Dropped by a transform, or skipped under errors.tolerance. Includes `loopsPrevented`. */
   recordsSkipped: Schema.Number,
   /** Records that were not mirrored because they came from the target. */
-  loopsPrevented: Schema.optionalKey(Schema.Number),
+  loopsPrevented: Schema.Number,
   duplicatesPrevented: Schema.Number,
   transactionsCommitted: Schema.Number,
   transactionsAborted: Schema.Number,
@@ -91,9 +91,7 @@ export const ControlStatus = Schema.Struct({
   /** The problem is that no process is known to run the task. */
   isUnknown: Schema.optionalKey(Schema.Boolean),
   /** Problems first, then informational messages. */
-  reasons: Schema.Array(Schema.String),
-  /** The same messages with their remedies set apart, for the tasks that have remedies. */
-  reasonDetails: Schema.optionalKey(Schema.Array(AdviceStatus)),
+  reasonDetails: Schema.Array(AdviceStatus),
   /** When the task last ran, in ISO 8601. null if this process has not run it. */
   at: Schema.NullOr(Schema.String),
   /** When its last successful pass began. Only for the periodic tasks that this process runs. */
@@ -116,7 +114,7 @@ export const GroupStatus = Schema.Struct({
   ready: Schema.Boolean,
   /** Records that the group would consume again on the target. */
   behindRecords: Schema.Number,
-  /** True if it may consume more than that, because not all of them could be counted. Absent in older versions. */
+  /** True if it may consume more than that, because not all of them could be counted. */
   isBehindUnknown: Schema.optionalKey(Schema.Boolean),
   /** Set if only the leader has the count, because that is below this number. */
   behindBelow: Schema.optionalKey(Schema.Number),
@@ -147,8 +145,6 @@ export class FlowStatus extends Schema.Class<FlowStatus>("FlowStatus")({
   guarantee: GuaranteeStatus,
   state: FlowState,
   reason: Schema.NullOr(Schema.String),
-  /** The reason with its remedy set apart, if that is a command. */
-  reasonDetail: Schema.optionalKey(AdviceStatus),
   /** The flow is blocked only in other processes, so this one is ready. */
   isBlockedElsewhere: Schema.optionalKey(Schema.Boolean),
   /** The file has `failover.enabled: false`. `failover` then has only the findings about the copies and the service. */
@@ -157,39 +153,33 @@ export class FlowStatus extends Schema.Class<FlowStatus>("FlowStatus")({
   offline: Schema.optionalKey(Schema.Struct({ cluster: Schema.String, since: Schema.String })),
   /** Its site may be going offline or returning, so its state does not make the process unready yet. */
   isSettling: Schema.optionalKey(Schema.Boolean),
-  /** When each cluster last responded, in ISO 8601. Null if that is unknown. Absent in older versions. */
-  contacts: Schema.optionalKey(
-    Schema.Array(Schema.Struct({ cluster: Schema.String, at: Schema.NullOr(Schema.String) }))
-  ),
+  /** When each cluster last responded, in ISO 8601. Null if that is unknown. */
+  contacts: Schema.Array(Schema.Struct({ cluster: Schema.String, at: Schema.NullOr(Schema.String) })),
   /** When the flow entered this state, in ISO 8601. */
   since: Schema.String,
   lanes: Schema.Int,
-  /** The flow's processes, this one first. Null while they are unknown. Absent in older versions. */
-  processes: Schema.optionalKey(Schema.NullOr(Schema.Array(ProcessStatus))),
+  /** The flow's processes, this one first. Null while they are unknown. */
+  processes: Schema.NullOr(Schema.Array(ProcessStatus)),
   /** This process's own. */
   totals: TotalsStatus,
-  /** The control tasks. Absent if none is enabled, and in older versions. */
-  control: Schema.optionalKey(Schema.Array(ControlStatus)),
+  /** The control tasks that are enabled. */
+  control: Schema.Array(ControlStatus),
   /** Absent until a MaskJson transform has been given a value. */
   masks: Schema.optionalKey(Schema.Array(MaskStatus)),
   /** The clusters that have throttled the flow. Absent if none has. */
   throttling: Schema.optionalKey(Schema.Array(ThrottlingStatus)),
-  /** The highest `lagSeconds` of its partitions, or null if one is unknown. This and the next two fields are absent in older versions. */
-  lagSeconds: Schema.optionalKey(Schema.NullOr(Schema.Number)),
-  /** The source topics that an operator has paused or promoted. */
-  pausedTopics: Schema.optionalKey(Schema.Array(Schema.String)),
-  /** Every source topic of the flow. Absent in older versions. */
-  topics: Schema.optionalKey(
-    Schema.Array(Schema.Struct({ topic: Schema.String, state: Schema.Literals(TOPIC_STATES) }))
-  ),
-  /** The synced groups. In older versions, only the flow's leader lists them. */
-  groups: Schema.optionalKey(Schema.Array(GroupStatus)),
+  /** The highest `lagSeconds` of its partitions, or null if one is unknown. */
+  lagSeconds: Schema.NullOr(Schema.Number),
+  /** Every source topic of the flow. */
+  topics: Schema.Array(Schema.Struct({ topic: Schema.String, state: Schema.Literals(TOPIC_STATES) })),
+  /** The synced groups. */
+  groups: Schema.Array(GroupStatus),
   /** The seconds of records that an outage of the source would lose now. Null if unknown, or if every topic is promoted. */
-  secondsAtRisk: Schema.optionalKey(Schema.NullOr(Schema.Number)),
+  secondsAtRisk: Schema.NullOr(Schema.Number),
   /** Null before the first check, and from a command until the next check. Absent for a flow without topics. */
   failover: Schema.optionalKey(Schema.NullOr(FailoverStatus)),
-  /** What is wrong, what a failover would lose, whether it would work, and what to run. Absent in older versions. */
-  summary: Schema.optionalKey(SummaryStatus),
+  /** What is wrong, what a failover would lose, whether it would work, and what to run. */
+  summary: SummaryStatus,
   partitions: Schema.Array(PartitionStatus)
 }) {}
 

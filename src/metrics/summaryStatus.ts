@@ -6,8 +6,8 @@ export const CauseStatus = Schema.Struct({
   /** A problem stops records or a failover. */
   severity: Schema.Literals(["problem", "warning"]),
   headline: Schema.String,
-  /** When this process first noticed it, in ISO 8601. Null if an older service has not reported that. */
-  since: Schema.NullOr(Schema.String),
+  /** When this process first noticed it, in ISO 8601. */
+  since: Schema.String,
   /** The process had only just started then. */
   mayBeOlder: Schema.Boolean,
   /** It is the outage of a site, which is an ordinary state. */
@@ -16,8 +16,8 @@ export const CauseStatus = Schema.Struct({
   evidence: Schema.NullOr(AdviceStatus),
   /** The other errors and findings that follow from it. */
   symptoms: Schema.Array(AdviceStatus),
-  /** What to do about it, also for the topics or groups that need other steps than the first. Absent in older versions. */
-  remedyLines: Schema.optionalKey(AdviceStatus.fields.remedyLines)
+  /** What to do about it, also for the topics or groups that need other steps than the first. */
+  remedyLines: AdviceStatus.fields.remedyLines
 })
 export type CauseStatus = typeof CauseStatus.Type
 
@@ -41,9 +41,9 @@ export const SummaryStatus = Schema.Struct({
   nextSteps: AdviceStatus.fields.remedyLines,
   /** Every topic has failed over. */
   isPromoted: Schema.Boolean,
-  /** The findings that need no attention, the largest first, without their remedies. Absent if there are none, and in older versions. */
+  /** The findings that need no attention, the largest first, without their remedies. Absent if there are none. */
   warnings: Schema.optionalKey(Schema.Array(AdviceStatus)),
-  /** The notes of the failover check, one for each cause. Absent if there are none, and in older versions. */
+  /** The notes of the failover check, one for each cause. Absent if there are none. */
   notes: Schema.optionalKey(Schema.Array(AdviceStatus))
 })
 export type SummaryStatus = typeof SummaryStatus.Type

@@ -19,6 +19,7 @@ import { makeWorkFolder, projectRoot } from "./paths.ts"
 import { releasePorts, takePorts } from "./ports.ts"
 import { startReaper } from "./reaper.ts"
 import { until, within } from "./until.ts"
+import type { AdviceStatus } from "../../src/metrics/failoverStatus.ts"
 
 export type Config = Readonly<Record<string, unknown>>
 
@@ -55,7 +56,7 @@ export interface FlowState {
   readonly control?: ReadonlyArray<{
     readonly task: string
     readonly state: string
-    readonly reasons: ReadonlyArray<string>
+    readonly reasonDetails: ReadonlyArray<AdviceStatus>
   }>
   readonly partitions: ReadonlyArray<{
     readonly topic: string

@@ -2,9 +2,17 @@
 import type { FailoverStatus } from "../../src/metrics/failoverStatus.ts"
 import { type FlowHistory, type HistoryDocument, MAX_POINTS, STEP_SECONDS } from "../../src/metrics/history.ts"
 import type { StatusInput } from "../../src/metrics/status.ts"
-import { inferSummary } from "../../src/service/summary/earlierRelease.ts"
+import { toOptionWords } from "../../src/flow/findings/commandText.ts"
+import { aboutTopic } from "../../src/flow/findings/finding.ts"
+import { toFailoverProblem } from "../../src/flow/status/flowState.ts"
+import type { FlowProblem } from "../../src/flow/status/problems.ts"
+import { BACKLOG, findBacklog, findWeakerGuarantee, GUARANTEE } from "../../src/service/summary/conditions.ts"
+import type { ReportedFlow, SummarizedProblem } from "../../src/service/summary/facts.ts"
+import { summarizeFlow } from "../../src/service/summary/summary.ts"
 
-export type Flow = StatusInput["flows"][number]
+/** `addSummaries` gives a flow without a summary the one that a service would send. */
+export type Flow = ReportedFlow & Partial<StatusInput["flows"][number]>
+export type Status = Omit<StatusInput, "flows"> & { readonly flows: ReadonlyArray<Flow> }
 export type Partition = Flow["partitions"][number]
 
 export const NOTHING: Flow["totals"] = {
@@ -17,6 +25,7 @@ export const NOTHING: Flow["totals"] = {
   recordsRedelivered: 0,
   recordsRepaired: 0,
   recordsSkipped: 0,
+  loopsPrevented: 0,
   duplicatesPrevented: 0,
   transactionsCommitted: 0,
   transactionsAborted: 0,
@@ -31,6 +40,7 @@ export const partition = (topic: string, n: number, more: Partial<Partition> = {
   targetTopic: `east.${topic}`,
   position: 1_000,
   lag: 0,
+  lagSeconds: 0,
   rate: 0,
   latencySeconds: 0.1,
   state: "running",
@@ -48,22 +58,58 @@ export const flow = (name: string, more: Partial<Flow> = {}): Flow => ({
   reason: null,
   since: "2026-01-01T00:00:00.000Z",
   lanes: 2,
+  contacts: [],
+  processes: [],
   totals: NOTHING,
+  control: [],
+  lagSeconds: null,
+  secondsAtRisk: null,
+  topics: [...new Set(more.partitions?.map(({ topic }) => topic) ?? ["orders"])]
+    .map((topic) => ({ topic, state: "mirroring" })),
+  groups: [],
   partitions: [partition("orders", 0)],
   ...more
 })
 
-export const status = (...flows: ReadonlyArray<Flow>): StatusInput => ({
+export const status = (...flows: ReadonlyArray<Flow>): Status => ({
   service: { name: "onceover", version: "9.9.9" },
   startedAt: "2026-01-01T00:00:00.000Z",
   uptimeSeconds: 4_000,
   flows
 })
 
-/** Adds the summary that a service would send to each flow without one. */
-export const addSummaries = (document: StatusInput): StatusInput => ({
+/** The problems that a service would have in its store. They began when the flow entered its state. */
+const listProblems = (one: Flow): ReadonlyArray<SummarizedProblem> => {
+  const own = (owner: SummarizedProblem["owner"], problems: ReadonlyArray<FlowProblem>) =>
+    problems.map((problem) => ({ ...problem, owner, sinceMs: Date.parse(one.since) }))
+  const { blocked = [], running = [] } = Object.groupBy(one.partitions, ({ state }) => state)
+  const blocks = blocked.map((at) => ({ message: at.reason ?? "", subject: aboutTopic(at.topic), partition: at.partition }))
+  const failing = one.control.filter(({ state }) => state === "problem")
+  return [
+    ...own({ name: "state", shownAs: "state" }, one.reason === null ? [] : [{ message: one.reason }]),
+    ...own({ name: "partitions", shownAs: "partition" }, blocks),
+    ...own({ name: "failover", shownAs: "failover" }, one.failover?.findings.map(toFailoverProblem) ?? []),
+    ...own(BACKLOG, findBacklog(running, one.throttling ?? [])),
+    ...own(GUARANTEE, findWeakerGuarantee(one.guarantee)),
+    ...failing.flatMap(({ reasonDetails, task }) => own({ name: task, shownAs: "task" }, reasonDetails))
+  ]
+}
+
+const summarize = ({ startedAt, uptimeSeconds }: Status, one: Flow) =>
+  summarizeFlow({
+    flow: one,
+    wallMs: Date.parse(startedAt) + uptimeSeconds * 1000,
+    startedAtMs: Date.parse(startedAt),
+    problems: listProblems(one),
+    brokerCounts: { source: 3, target: 3 },
+    isReachedElsewhere: false,
+    lastLags: [],
+    makeCommand: (command, options) => ["onceover", command, "FILE", ...toOptionWords({ ...options })]
+  })
+
+export const addSummaries = (document: Status): StatusInput => ({
   ...document,
-  flows: document.flows.map((one) => ({ summary: inferSummary(document, one), ...one }))
+  flows: document.flows.map((one) => ({ summary: summarize(document, one), ...one }))
 })
 
 /** Milliseconds of the moment that `status` tells of. */
@@ -133,11 +179,11 @@ const blocked = flow("audit to west", {
   reason: "audit-1: offset 8,812: the target refuses it",
   since: "2026-01-01T00:55:00.000Z",
   control: [
-    { task: "settings", state: "ok", reasons: [], at: "2026-01-01T01:06:00.000Z" },
+    { task: "settings", state: "ok", reasonDetails: [], at: "2026-01-01T01:06:00.000Z" },
     {
       task: "acls",
       state: "problem",
-      reasons: ["User:audit may not be given READ on east.audit: the target has no authorizer"],
+      reasonDetails: [{ message: "User:audit may not be given READ on east.audit: the target has no authorizer", remedyLines: [] }],
       at: "2026-01-01T01:06:00.000Z"
     }
   ],
@@ -164,7 +210,7 @@ const retrying = flow("clicks to west", {
 })
 
 /** One flow that is well, one that is blocked under a lesser guarantee, one that cannot start. */
-export const TROUBLED: StatusInput = status(busy, blocked, retrying)
+export const TROUBLED: Status = status(busy, blocked, retrying)
 
 export const TROUBLED_HISTORY: HistoryDocument = history({
   "orders to west": (n) =>
@@ -172,7 +218,7 @@ export const TROUBLED_HISTORY: HistoryDocument = history({
   "audit to west": (n) => [n < 120 ? 14 : 12.4, n < 120 ? 3 : (n - 120) * 610]
 })
 
-export const HEALTHY: StatusInput = status(busy)
+export const HEALTHY: Status = status(busy)
 
 const teams = Array.from({ length: 30 }, (_, n) => ({
   group: `team-${n}`,
@@ -195,8 +241,7 @@ export const strayWrite = (topic: string): FailoverStatus["findings"][number] =>
     remedies: [{ text: "Stop their producer" }],
     remedyLines: [{ kind: "text", text: "Stop their producer." }],
     outcome: "stops",
-    allow: "records-on-standby",
-    text: `${message}. Stop their producer`
+    allow: "records-on-standby"
   }
 }
 
@@ -205,6 +250,7 @@ export const HALF_MOVED: FailoverStatus = {
   ready: false,
   findings: ["events-70", "events-71", "events-72", "events-99"].map(strayWrite),
   groups: teams,
+  groupsSyncedAt: null,
   topics: teamTopics.map((topic, n) => ({ ...topic, state: n < 16 ? "promoted" : "mirroring", moved: n < 16 }))
 }
 
@@ -247,11 +293,11 @@ const makeShopFlow = (n: number, kind: "sales" | "prices"): Flow => {
   }
   const headline = `"${shop}" is offline`
   const cause = { severity: "warning", headline, since: offline.since, mayBeOlder: false, isOffline: true } as const
-  const causes = [{ ...cause, evidence: null, symptoms: [] }]
-  return { ...stopped, summary: { ...inferSummary(status(stopped), stopped), causes } }
+  const causes = [{ ...cause, evidence: null, symptoms: [], remedyLines: [] }]
+  return { ...stopped, summary: { ...summarize(status(stopped), stopped), causes } }
 }
 
 /** Two flows for each of 100 shops. Shop 42 is blocked, shop 88 lags, and shops 17 and 64 are offline. */
-export const SHOPS: StatusInput = status(
+export const SHOPS: Status = status(
   ...Array.from({ length: 100 }, (_, n) => [makeShopFlow(n + 1, "sales"), makeShopFlow(n + 1, "prices")]).flat()
 )

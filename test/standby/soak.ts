@@ -154,7 +154,7 @@ const countNotes = (flows: ReadonlyArray<Flow>): number =>
   Math.max(
     ...flows.map(({ control = [], failover }) =>
       (failover?.findings.filter(({ severity }) => severity === "note").length ?? 0) +
-      control.flatMap(({ reasons, state }) => state === "ok" ? reasons : []).length
+      control.flatMap(({ reasonDetails, state }) => state === "ok" ? reasonDetails : []).length
     )
   )
 

@@ -5,7 +5,7 @@ import { FindingStatus, GroupLocation, TopicLocation } from "../../metrics/failo
 import { type ControlRecords, defineKind, type ValueOf, withFlow } from "../control/recordKind.ts"
 
 const NoKey = Schema.Tuple([])
-const { foundAt: _foundAt, remedyLines: _remedyLines, text: _text, ...findingFields } = FindingStatus.fields
+const { foundAt: _foundAt, remedyLines: _remedyLines, ...findingFields } = FindingStatus.fields
 
 /** The code is any string, because the leader may run a later release. */
 const VerdictFinding = Schema.Struct({

@@ -1,12 +1,12 @@
-/** Builds the /status document from the flows' states. */
+/** Builds what /status shows of a flow from this process's own state. */
 import { formatTime, listFirst } from "../../util/text.ts"
 import type { FlowMetrics, GroupSyncState } from "../../metrics/flowMetrics.ts"
 import type { FlowSample } from "../../metrics/history.ts"
 import type { ControlStatus, StatusInput } from "../../metrics/status.ts"
 import { PAUSE_MS } from "../../kafka/wire/client/throttle.ts"
-import { FLOW_STATE, type FlowState, isLagStale, type PartitionState } from "./flowState.ts"
+import { type FlowState, isLagStale, type PartitionState } from "./flowState.ts"
 import type { AdviceStatus } from "../../metrics/failoverStatus.ts"
-import { toAdviceStatus } from "../findings/remedy.ts"
+import { layOutRemedies, toAdviceStatus } from "../findings/remedy.ts"
 import { nameSubject, adviceOf, type FlowProblem, formatProblem, isNote } from "./problems.ts"
 import { partitionNameOf } from "../../kafka/wire/partitionName.ts"
 import { findDefinition } from "../../catalog/catalog.ts"
@@ -20,7 +20,6 @@ interface ReportedFlow {
 }
 
 const iso = (ms: number): string => new Date(ms).toISOString()
-const MILLIS = 1000
 
 /** Positions and lag come from polls of the source. Lanes may have mirrored more since the last one that it responded to. */
 const listPartitions = (
@@ -38,12 +37,12 @@ const listPartitions = (
 export const toProblemStatus = (problem: FlowProblem): AdviceStatus =>
   toAdviceStatus({ ...problem, ...adviceOf(problem) })
 
-const hasRemedies = ({ remedies = [] }: FlowProblem): boolean => remedies.length > 0
-
-export const toReason = (problem: FlowProblem | undefined): { reason: string | null; reasonDetail?: AdviceStatus } =>
-  problem === undefined
-    ? { reason: null }
-    : { reason: formatProblem(problem), ...hasRemedies(problem) && { reasonDetail: toProblemStatus(problem) } }
+/** The fields of a partition that a problem blocks. */
+export const describeBlock = ({ message, remedies = [] }: FlowProblem) => ({
+  state: "blocked" as const,
+  reason: message,
+  ...remedies.length > 0 && { remedyLines: layOutRemedies(remedies) }
+})
 
 /** Null if one of the values is unknown, or if there are none. */
 const combine = (values: ReadonlyArray<number | null>, add: (a: number, b: number) => number): number | null =>
@@ -119,7 +118,6 @@ const listTasks = (state: FlowState, wallMs: number): ReadonlyArray<typeof Contr
       return [{
         task,
         state: isElsewhere ? "elsewhere" as const : problems.every(isNote) ? "ok" as const : "problem" as const,
-        reasons: sorted.map(formatProblem),
         reasonDetails: sorted.map(toProblemStatus),
         at: formatTime(last?.atMs ?? null),
         ...(age === undefined ? {} : { succeededAt: formatTime(age.succeededAtMs) })
@@ -132,24 +130,21 @@ const listTasks = (state: FlowState, wallMs: number): ReadonlyArray<typeof Contr
 }
 
 /** The reason of a blocked flow. */
-export const describeBlockage = (stalls: ReadonlyArray<FlowProblem>, blocks: ReadonlyArray<FlowProblem>) => {
-  if (stalls.length === 1 && blocks.length === 0) return toReason(stalls[0])
+export const describeBlockage = (stalls: ReadonlyArray<FlowProblem>, blocks: ReadonlyArray<FlowProblem>): string => {
   // A partition is listed without its command, because other text may follow.
   const reasons = [...stalls.map(formatProblem), ...blocks.map((one) => `${nameSubject(one)}: ${one.message}`)]
-  return { reason: listFirst(reasons, 3, "; ") }
+  return listFirst(reasons, 3, "; ")
 }
 
 /** Reports "running" only if records can flow. A stall or a blocked partition is reported as "blocked". */
-export const describeState = (
-  state: FlowState
-): { readonly state: FlowState["state"]; readonly reason: string | null; readonly reasonDetail?: AdviceStatus } => {
+export const describeState = (state: FlowState): Pick<FlowState, "reason" | "state"> => {
   const stalls = state.problems.list("stall")
   const blocks = state.state === "running" ? state.blocks : []
   // A starting flow shows what it is waiting for, such as topics that the target has not created yet.
   if (stalls.length + blocks.length === 0 || (state.state !== "running" && state.state !== "starting")) {
-    return { state: state.state, ...toReason(state.problems.listOf(FLOW_STATE)[0]) }
+    return { state: state.state, reason: state.reason }
   }
-  return { state: state.state === "running" ? "blocked" : state.state, ...describeBlockage(stalls, blocks) }
+  return { state: state.state === "running" ? "blocked" : state.state, reason: describeBlockage(stalls, blocks) }
 }
 
 /** Samples the values that the web page plots. */
@@ -162,53 +157,44 @@ export const sampleFlows = (handles: ReadonlyArray<ReportedFlow>, wallMs: number
     return { ...own, recordsPerSecond: sum([...state.partitions.values()].map((at) => state.measureRate(at, wallMs))) }
   })
 
-export const buildStatusDocument = (
-  handles: ReadonlyArray<ReportedFlow>,
-  service: { readonly version: string; readonly startedAtMs: number; readonly wallMs: number }
-): StatusInput => ({
-  service: { name: "onceover", version: service.version },
-  startedAt: iso(service.startedAtMs),
-  uptimeSeconds: (service.wallMs - service.startedAtMs) / MILLIS,
-  flows: handles.map(({ metrics, state }) => {
-    const known = state.guarantee.effective !== "unknown"
-    const partitions = listPartitions(state, service.wallMs)
-    const described = describeState(state)
-    const blocks = new Map(state.blocks.map((one) => [nameSubject(one), one]))
-    const secondsAtRisk = state.secondsAtRisk(service.wallMs)
-    const masks = listMasks(metrics)
-    return {
-      name: state.name,
-      source: state.source,
-      target: state.target,
-      mode: state.mode,
-      guarantee: known ? state.guarantee : { ...state.guarantee, effective: null, binding: null },
-      ...described,
-      since: iso(state.visibleSinceMs),
-      lanes: state.lanes,
-      totals: metrics.totals(),
-      lagSeconds: combine(partitions.map((p) => p.lagSeconds), Math.max),
-      // The last poll of the lag may precede whatever blocks the flow.
-      secondsAtRisk: described.state === "blocked" && secondsAtRisk === 0 ? null : secondsAtRisk,
-      ...(state.failover === null && state.topicStates.size === 0 ? {} : { failover: state.failover }),
-      pausedTopics: state.pausedTopics,
-      topics: [...state.topicStates].map(([topic, topicState]) => ({ topic, state: topicState })),
-      groups: listGroups({ metrics, state }, service.wallMs),
-      control: listTasks(state, service.wallMs),
-      ...(masks.length === 0 ? {} : { masks }),
-      ...(state.throttling.size === 0 ? {} : { throttling: listThrottling(state, service.wallMs) }),
-      partitions: partitions.map((p) => ({
-        topic: p.topic,
-        partition: p.partition,
-        targetTopic: state.routeName(p.targetTopic),
-        position: p.position,
-        lag: p.lag,
-        ...p.lastKnownLag !== undefined && { lastKnownLag: p.lastKnownLag },
-        lagSeconds: p.lagSeconds,
-        rate: state.measureRate(state.partitions.get(partitionNameOf(p)) ?? p, service.wallMs),
-        latencySeconds: p.latencySeconds,
-        state: blocks.has(partitionNameOf(p)) ? "blocked" : "running",
-        ...toReason(blocks.get(partitionNameOf(p)))
-      }))
-    }
-  })
-})
+export const describeFlow = ({ metrics, state }: ReportedFlow, wallMs: number): Omit<StatusInput["flows"][number], "contacts" | "summary"> => {
+  const known = state.guarantee.effective !== "unknown"
+  const partitions = listPartitions(state, wallMs)
+  const described = describeState(state)
+  const blocks = new Map(state.blocks.map((one) => [nameSubject(one), describeBlock(one)]))
+  const secondsAtRisk = state.secondsAtRisk(wallMs)
+  const masks = listMasks(metrics)
+  return {
+    name: state.name,
+    source: state.source,
+    target: state.target,
+    mode: state.mode,
+    guarantee: known ? state.guarantee : { ...state.guarantee, effective: null, binding: null },
+    ...described,
+    since: iso(state.visibleSinceMs),
+    lanes: state.lanes,
+    processes: null,
+    totals: metrics.totals(),
+    lagSeconds: combine(partitions.map((p) => p.lagSeconds), Math.max),
+    // The last poll of the lag may precede whatever blocks the flow.
+    secondsAtRisk: described.state === "blocked" && secondsAtRisk === 0 ? null : secondsAtRisk,
+    ...(state.failover === null && state.topicStates.size === 0 ? {} : { failover: state.failover }),
+    topics: [...state.topicStates].map(([topic, topicState]) => ({ topic, state: topicState })),
+    groups: listGroups({ metrics, state }, wallMs),
+    control: listTasks(state, wallMs),
+    ...(masks.length === 0 ? {} : { masks }),
+    ...(state.throttling.size === 0 ? {} : { throttling: listThrottling(state, wallMs) }),
+    partitions: partitions.map((p) => ({
+      topic: p.topic,
+      partition: p.partition,
+      targetTopic: state.routeName(p.targetTopic),
+      position: p.position,
+      lag: p.lag,
+      ...p.lastKnownLag !== undefined && { lastKnownLag: p.lastKnownLag },
+      lagSeconds: p.lagSeconds,
+      rate: state.measureRate(state.partitions.get(partitionNameOf(p)) ?? p, wallMs),
+      latencySeconds: p.latencySeconds,
+      ...blocks.get(partitionNameOf(p)) ?? { state: "running", reason: null }
+    }))
+  }
+}

@@ -56,8 +56,8 @@ const TOTALS = [
   ["Records repaired", (t) => t.recordsRepaired, "share"],
   ["Transactions aborted", (t) => t.transactionsAborted, "both"],
   ["Transactions fenced", (t) => t.transactionsFenced, "both"],
-  ["Records skipped", (t) => t.recordsSkipped - (t.loopsPrevented ?? 0), "both"],
-  ["Loops prevented", (t) => t.loopsPrevented ?? 0, "both"],
+  ["Records skipped", (t) => t.recordsSkipped - t.loopsPrevented, "both"],
+  ["Loops prevented", (t) => t.loopsPrevented, "both"],
   ["Dead-letter records", (t) => t.deadLetters, "both"],
   ["Records deleted before mirroring", (t) => t.sourceGapRecords, "both"]
 ]
@@ -108,31 +108,24 @@ const makeGuarantee = () => {
   }
 }
 
-/** @param {NonNullable<Flow["control"]>[number]} task */
-const listReasons = ({ reasonDetails, reasons }) =>
-  reasonDetails ?? reasons.map((message) => ({ message, remedyLines: [] }))
-
 /** Renders the states of the control tasks. The summary has their problems, and the failover check may have their notes. */
 const makeControl = () => {
   const [states, adoptions] = [element("p"), element("ul")]
   const node = element("div", { class: "control quiet" }, [states, adoptions])
-  const drawAdoptions = whenChanged((/** @type {ReturnType<typeof listReasons>} */ all) =>
+  const drawAdoptions = whenChanged((/** @type {ReadonlyArray<AdviceStatus>} */ all) =>
     adoptions.replaceChildren(...all.slice(0, MAX_LISTED).map(makeAdviceItem))
   )
   return {
     node,
-    show: (/** @type {Flow} */ { control: tasks = [], failover }) => {
+    show: (/** @type {Flow} */ { control: tasks, failover }) => {
       const shown = new Set(failover?.findings.map(({ message }) => message))
       const labels = tasks.map(({ isUnknown, state, task }) =>
         `${task} ${isUnknown ? "unknown" : state === "elsewhere" ? "by another process" : state}`
       )
       node.hidden = tasks.length === 0
       setText(states, `Control tasks: ${labels.join(", ")}`)
-      drawAdoptions(
-        tasks.filter(({ state, task }) => task === "new topics" && state === "ok").flatMap(listReasons).filter((
-          { message }
-        ) => !shown.has(message))
-      )
+      const adoption = tasks.find(({ state, task }) => task === "new topics" && state === "ok")
+      drawAdoptions(adoption?.reasonDetails.filter(({ message }) => !shown.has(message)) ?? [])
     }
   }
 }
@@ -153,7 +146,7 @@ const makeNotes = (noun) => {
 }
 
 /** Lists what holds the flow back without being an error. @param {Flow} flow @param {HTMLElement} notice */
-const showLimits = ({ throttling = [], topics = [] }, notice) => {
+const showLimits = ({ throttling = [], topics }, notice) => {
   const listInState = (/** @type {string} */ label) => {
     const names = topics.filter(({ state }) => state === label.toLowerCase()).map(({ topic }) => topic)
     const more = names.length > MAX_LISTED ? ` and ${count(names.length - MAX_LISTED)} more` : ""
@@ -252,8 +245,8 @@ export const makeFlow = ({ mode, name }) => {
       showLimits(flow, limits)
       groups.show(flow)
       guarantee.show(flow.guarantee)
-      warnings.show(flow.summary?.warnings ?? [])
-      notes.show(flow.summary?.notes ?? [])
+      warnings.show(flow.summary.warnings ?? [])
+      notes.show(flow.summary.notes ?? [])
       migration.show(flow)
       control.show(flow)
       processes.show(flow)
@@ -272,7 +265,7 @@ export const makeFlow = ({ mode, name }) => {
       tiles.transactions.set(brief(t.transactionsCommitted), `committed${own}, ${count(t.transactionsAborted)} aborted`)
       tiles.duplicates.set(brief(t.duplicatesPrevented), `redelivered records skipped${own}`)
       totals.show(t)
-      const states = new Map(flow.topics?.map((one) => [one.topic, one.state]))
+      const states = new Map(flow.topics.map((one) => [one.topic, one.state]))
       partitions.show(flow.partitions.map((p) => ({ ...p, topicState: states.get(p.topic) })))
     },
     plot: (history, wallMs) => {

@@ -11,7 +11,7 @@ export const MAX_UNTABULATED = 3
 const NOTABLE_SECONDS = 10
 
 /** When the cluster that has been silent for longer last responded. Null if that is unknown. @param {Flow} flow */
-export const findContact = ({ contacts = [], offline }) => {
+export const findContact = ({ contacts, offline }) => {
   const times = contacts.filter(({ cluster }) => cluster === (offline?.cluster ?? cluster)).map(({ at }) => at)
   return times.length > 0 && times.every((at) => at !== null) ? Math.min(...times.map(Date.parse)) : null
 }
@@ -31,7 +31,7 @@ const formatSum = (lags) => count(lags.reduce((sum, lag) => sum + lag, 0))
 
 /** @param {Flow} flow */
 const formatLag = ({ offline, partitions, source, state, topics }) => {
-  if (partitions.length === 0) return state === "running" && topics?.length === 0 ? "no topics" : "unknown"
+  if (partitions.length === 0) return state === "running" && topics.length === 0 ? "no topics" : "unknown"
   const current = partitions.flatMap(({ lag }) => lag ?? [])
   if (current.length === partitions.length) return `${offline?.cluster === source ? "was " : ""}${formatSum(current)}`
   const last = partitions.flatMap(({ lag, lastKnownLag }) => lag ?? lastKnownLag ?? [])
@@ -40,8 +40,8 @@ const formatLag = ({ offline, partitions, source, state, topics }) => {
 
 /** @param {Flow} flow @param {number} wallMs */
 const toRow = (flow, wallMs) => {
-  const { lagSeconds = null, name, offline, source, state, summary, target } = flow
-  const cause = findTrouble(flow) ?? summary?.causes[0]
+  const { lagSeconds, name, offline, source, state, summary, target } = flow
+  const cause = findTrouble(flow) ?? summary.causes[0]
   const contactMs = findContact(flow)
   return {
     name,
@@ -51,7 +51,7 @@ const toRow = (flow, wallMs) => {
     lag: formatLag(flow),
     age: lagSeconds === null || offline?.cluster === source ? "unknown" : span(lagSeconds),
     contact: contactMs === null ? "unknown" : `${span((wallMs - contactMs) / 1000)} ago`,
-    cause: cause?.headline ?? (summary?.isPromoted ? "it has failed over" : "")
+    cause: cause?.headline ?? (summary.isPromoted ? "it has failed over" : "")
   }
 }
 

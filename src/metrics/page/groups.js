@@ -6,7 +6,7 @@ import { makeSearchTable } from "./searchTable.js"
 /** @typedef {StatusInput["flows"][number]} Flow */
 /**
  * `isOutOfDate`: its offsets were all synced, but too long ago for its figures to hold.
- * @typedef {NonNullable<Flow["groups"]>[number] & { readonly isOutOfDate: boolean }} JudgedGroup
+ * @typedef {Flow["groups"][number] & { readonly isOutOfDate: boolean }} JudgedGroup
  */
 
 const COLUMNS = ["Group", "Ready to fail over", "Records read again", "Partitions"]
@@ -51,7 +51,7 @@ const toRow = (group) => [
  * @param {Flow} flow
  * @returns {ReadonlyArray<JudgedGroup>}
  */
-const judgeGroups = ({ failover, groups = [] }) => {
+const judgeGroups = ({ failover, groups }) => {
   const stopping = (failover?.findings ?? []).filter(({ outcome }) => outcome === "stops")
   const held = new Set(stopping.flatMap(({ subject }) => subject.kind === "group" ? [subject.name] : []))
   return groups.map((one) => ({

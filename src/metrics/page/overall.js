@@ -7,7 +7,7 @@ export const TONES = { problem: "bad", warning: "warn", ok: "good", unknown: "id
 /** @typedef {StatusInput["flows"][number]} Flow */
 
 /** The worst cause that someone should act on. @param {Flow} flow */
-export const findTrouble = ({ summary }) => summary?.causes.find(({ isOffline }) => isOffline !== true)
+export const findTrouble = ({ summary }) => summary.causes.find(({ isOffline }) => isOffline !== true)
 
 /** @param {Flow} flow */
 const rankFlow = (flow) => {
@@ -20,7 +20,7 @@ const rankFlow = (flow) => {
  * After `reverse`, both directions see an outage, but only one of them can fail over.
  * @param {StatusInput["flows"][number]} flow
  */
-const hasTopics = ({ topics }) => topics?.length !== 0
+const hasTopics = ({ topics }) => topics.length !== 0
 
 /** The worst first. @param {Flow} a @param {Flow} b */
 export const compareFlows = (a, b) => rankFlow(b) - rankFlow(a) || Number(hasTopics(b)) - Number(hasTopics(a))
@@ -46,6 +46,6 @@ export const describeOverall = (status) => {
   }
   const passing = flows.find(({ state }) => state !== "running")
   if (passing !== undefined) return { text: passing.state, tone: "idle" }
-  if (flows.every(({ summary }) => summary?.isPromoted)) return { text: "failed over", tone: "good" }
+  if (flows.every(({ summary }) => summary.isPromoted)) return { text: "failed over", tone: "good" }
   return { text: flows.length === 1 ? "running" : `all ${flows.length} flows running`, tone: "good" }
 }

@@ -176,7 +176,7 @@ const fillState = (cell, p) => {
   setAttribute(cell, "class", p.state === "running" ? "state" : "state bad")
   const why = p.reason === null
     ? ""
-    : `${p.blockedIn ? ` in instance ${p.blockedIn}` : ""}: ${p.reasonDetail?.message ?? p.reason}`
+    : `${p.blockedIn ? ` in instance ${p.blockedIn}` : ""}: ${p.reason}`
   const ofTopic = p.topicState ?? "mirroring"
   const state = p.state !== "running"
     ? p.state

@@ -15,7 +15,7 @@ const makeItem = ({ host, instance, isSelf, url }) => {
 /** @param {Flow["processes"]} processes */
 const describe = (processes) => {
   if (processes === null) return [element("p", {}, ["It is unknown whether other processes run this flow."])]
-  if (processes === undefined || processes.length < 2) return []
+  if (processes.length < 2) return []
   const scope = "Latency and the totals are this process's own. The rest describes the whole flow."
   return [
     element("p", {}, [`${counted(processes.length, "process", "processes")} run this flow. ${scope}`]),
@@ -28,5 +28,5 @@ export const makeProcesses = () => {
   const draw = whenChanged((/** @type {Pick<Flow, "processes">} */ { processes }) =>
     node.replaceChildren(...describe(processes))
   )
-  return { node, show: (/** @type {Flow} */ { processes }) => draw(processes === undefined ? {} : { processes }) }
+  return { node, show: (/** @type {Flow} */ { processes }) => draw({ processes }) }
 }

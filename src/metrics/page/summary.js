@@ -55,9 +55,9 @@ const makeCause = (isOpen) => {
       setAttribute(marker, "aria-label", cause.severity)
       setText(headline, capitalize(cause.headline))
       const older = cause.mayBeOlder ? " or earlier" : ""
-      setText(since, cause.since === null ? "" : `Since ${moment(Date.parse(cause.since), wallMs)}${older}`)
+      setText(since, `Since ${moment(Date.parse(cause.since), wallMs)}${older}`)
       drawEvidence(cause.evidence)
-      steps.show(cause.remedyLines ?? [])
+      steps.show(cause.remedyLines)
       drawSymptoms(cause.symptoms)
     }
   }
@@ -108,8 +108,6 @@ export const makeSummary = () => {
   return {
     node,
     show: (/** @type {Flow} */ { isFailoverDisabled = false, summary }, /** @type {number} */ wallMs) => {
-      node.hidden = summary === undefined
-      if (summary === undefined) return
       causes.show(summary.causes, wallMs)
       loss.show(isFailoverDisabled ? "What is not mirrored yet?" : "What would it lose?", summary.loss)
       failover.show("Would a failover work?", summary.failover)

@@ -11,7 +11,7 @@
  */
 import type { AdviceStatus } from "../../metrics/failoverStatus.ts"
 import type { CauseStatus } from "../../metrics/summaryStatus.ts"
-import { formatTime, listFirst } from "../../util/text.ts"
+import { listFirst } from "../../util/text.ts"
 import {
   findReplacement,
   isCutOff,
@@ -33,7 +33,9 @@ import { BROKER_RESTART_MS, type FlowEnd } from "../../flow/status/brokerProblem
 import { nameSubject } from "../../flow/status/problems.ts"
 import { SIDELINED } from "./conditions.ts"
 
-export interface Cause extends CauseStatus {
+export interface Cause extends Omit<CauseStatus, "remedyLines"> {
+  /** Replaces the remedies of its symptoms. */
+  readonly remedyLines?: CauseStatus["remedyLines"]
   /** Set if brokers of this cluster cannot be used. */
   readonly end: FlowEnd | null
 }
@@ -57,8 +59,7 @@ const WARM_UP_MS = 60_000
 /** A silent broker is noticed this long after a request to it has hung. */
 const DETECTION_MS = 30_000
 
-const findEarliest = (times: ReadonlyArray<number | null>): number | null =>
-  times.reduce<number | null>((earliest, ms) => ms === null ? earliest : Math.min(earliest ?? ms, ms), null)
+const findEarliest = (times: ReadonlyArray<number>): number => times.reduce((a, b) => Math.min(a, b))
 
 const listOutages = (facts: SummaryFacts): ReadonlyArray<Outage> =>
   (["target", "source"] as const).flatMap((end) => {
@@ -67,11 +68,11 @@ const listOutages = (facts: SummaryFacts): ReadonlyArray<Outage> =>
     const problems = [...replacement === undefined ? [] : [replacement], ...listUnusable(facts, end)]
     if (problems.length === 0 || (end === "source" && flow.source === flow.target)) return []
     const isTotal = isCutOff(facts, end)
-    const sinceMs = findEarliest(problems.map((one) => one.sinceMs)) ?? wallMs
+    const sinceMs = findEarliest(problems.map((one) => one.sinceMs))
     return isTotal || wallMs - sinceMs >= BROKER_RESTART_MS ? [{ end, problems, isTotal, sinceMs }] : []
   })
 
-const findOnset = ({ problem: { cause, foundAt, sinceMs } }: Symptom): number | null => {
+const findOnset = ({ problem: { cause, foundAt, sinceMs } }: Symptom): number => {
   const stored = cause?.lastSeenAt ?? foundAt
   return stored === undefined ? sinceMs : Date.parse(stored)
 }
@@ -85,15 +86,15 @@ const findOutage = (outages: ReadonlyArray<Outage>, symptom: Symptom): Outage | 
   const isNamed = ({ end, isTotal, problems }: Outage) =>
     problems.some((one) => one.cause?.broker === cause?.broker) ||
     (isUndated && isTotal && cause?.cluster === end)
-  const isLater = ({ sinceMs }: Outage) => (findOnset(symptom) ?? Infinity) >= sinceMs - DETECTION_MS
+  const isLater = ({ sinceMs }: Outage) => findOnset(symptom) >= sinceMs - DETECTION_MS
   // Only one cluster has such a symptom, and one broker is enough for it.
   if (follows.length === 1) return possible.find((outage) => isNamed(outage) || isLater(outage))
   return possible.find(isNamed) ?? possible.find((outage) => outage.isTotal && isLater(outage))
 }
 
-export const dateCause = ({ startedAtMs }: SummaryFacts, sinceMs: number | null) => ({
-  since: formatTime(sinceMs),
-  mayBeOlder: sinceMs !== null && sinceMs < startedAtMs + WARM_UP_MS
+export const dateCause = ({ startedAtMs }: SummaryFacts, sinceMs: number) => ({
+  since: new Date(sinceMs).toISOString(),
+  mayBeOlder: sinceMs < startedAtMs + WARM_UP_MS
 })
 
 const describeOutage = (facts: SummaryFacts, { end, isTotal, problems }: Outage): string => {
@@ -141,7 +142,7 @@ const toOutageCause = (facts: SummaryFacts, outage: Outage, symptoms: ReadonlyAr
     severity: isTotal || symptoms.some(({ severity }) => severity === "problem") ? "problem" : "warning",
     headline: describeOutage(facts, outage),
     ...hasLastResponse
-      ? { since: formatTime(Math.min(outage.sinceMs, lastResponseMs)), mayBeOlder: false }
+      ? { ...dateCause(facts, Math.min(outage.sinceMs, lastResponseMs)), mayBeOlder: false }
       : dateCause(facts, outage.sinceMs),
     evidence,
     symptoms: [...others, ...condenseAll(symptoms)]
@@ -178,10 +179,8 @@ const listAdvice = (
   first: Symptom,
   all: ReadonlyArray<Symptom>
 ): ReadonlyArray<AdviceStatus> => {
-  const { advice: laidOut, code, subject } = first.problem
-  const ofKind = laidOut !== undefined
-    ? []
-    : all.filter(({ kind, problem }) =>
+  const { code, subject } = first.problem
+  const ofKind = all.filter(({ kind, problem }) =>
       kind === first.kind && problem.code === code && problem.subject?.kind === subject?.kind
     )
   const [own, ...others] = ofKind.map(({ problem }) => toFinding(flow, problem))

@@ -3,24 +3,20 @@ import type { StatusInput } from "../../metrics/status.ts"
 import { pluralize } from "../../util/plural.ts"
 import type { CommandOptions, CommandWords } from "../../flow/findings/commandText.ts"
 import type { LagReading } from "../../flow/status/flowState.ts"
-import type { AdviceStatus } from "../../metrics/failoverStatus.ts"
 import { type FlowEnd, isUnreachable, REPLACED_CLUSTER } from "../../flow/status/brokerProblems.ts"
 import type { FlowProblem, ProblemOwner } from "../../flow/status/problems.ts"
 
-export type ReportedFlow = StatusInput["flows"][number]
+export type ReportedFlow = Omit<StatusInput["flows"][number], "summary">
 
 export interface SummarizedProblem extends FlowProblem {
   readonly owner: Pick<ProblemOwner, "name" | "shownAs">
-  /** Null if an earlier release has not reported that. */
-  readonly sinceMs: number | null
+  readonly sinceMs: number
   /** The instance id of the process that has reported it, if that is another one. */
   readonly instance?: string
   /** How many more problems like it that process has left unnamed. */
   readonly omitted?: number
   /** Set if an earlier check found it, at this time in ISO 8601. */
   readonly foundAt?: string
-  /** The message and its remedies, if an earlier release has laid them out. */
-  readonly advice?: AdviceStatus
 }
 
 export interface SummaryFacts {
@@ -62,7 +58,7 @@ export const isDown = (facts: SummaryFacts, end: FlowEnd): boolean =>
   !facts.isReachedElsewhere &&
   (findReplacement(facts, end) !== undefined || isUnreachable(listUnusable(facts, end), facts.brokerCounts[end]))
 
-export const isFlowPromoted = ({ topics = [] }: ReportedFlow): boolean =>
+export const isFlowPromoted = ({ topics }: ReportedFlow): boolean =>
   topics.length > 0 && topics.every(({ state }) => state === "promoted")
 
 export const isRunning = ({ state }: ReportedFlow): boolean => state === "running" || state === "blocked"
@@ -72,7 +68,7 @@ export const isRunning = ({ state }: ReportedFlow): boolean => state === "runnin
  * lists its partitions before its topics.
  */
 export const hasNoTopics = ({ partitions, topics }: ReportedFlow): boolean =>
-  topics?.length === 0 && partitions.length === 0
+  topics.length === 0 && partitions.length === 0
 
 /** `reverse` has given all topics to the opposite direction, which uses the same clusters. */
 export const isDormant = ({ flow, hasActiveOpposite }: SummaryFacts): boolean =>

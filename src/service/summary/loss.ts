@@ -57,7 +57,7 @@ const findHidden = ({ flow, wallMs }: SummaryFacts, kind: "topic" | "group"): Hi
 
 /** The partitions whose lag counts. A hidden topic's is out of date, however recent the others' is. */
 const listPending = (facts: SummaryFacts): ReportedFlow["partitions"] => {
-  const { partitions, topics = [] } = facts.flow
+  const { partitions, topics } = facts.flow
   const promoted = topics.filter(({ state }) => state === "promoted").map(({ topic }) => topic)
   const omitted = new Set([...promoted, ...findHidden(facts, "topic")?.names ?? []])
   return partitions.filter(({ topic }) => !omitted.has(topic))
@@ -90,7 +90,7 @@ const recallLoss = (facts: SummaryFacts, obstacle: string): AnswerStatus => {
   const atMs = lastLags.reduce((earliest, one) => Math.min(earliest, one.atMs), Infinity)
   const unread = listPending(facts).length - lastLags.length
   const read = new Set(lastLags.map(({ topic }) => topic))
-  const others = (flow.topics ?? []).filter(({ state, topic }) => state !== "promoted" && !read.has(topic))
+  const others = flow.topics.filter(({ state, topic }) => state !== "promoted" && !read.has(topic))
   const scope = unread > 0
     ? `all but ${countOf(unread, "partition")}`
     : others.length > 0

@@ -4,7 +4,7 @@ import type { StatusInput } from "../../metrics/status.ts"
 import type { FlowHandle } from "../flowHandle.ts"
 import { makeCommand } from "../../flow/findings/commandText.ts"
 import type { FlowState, LagReading } from "../../flow/status/flowState.ts"
-import { buildStatusDocument } from "../../flow/status/statusDocument.ts"
+import { describeFlow } from "../../flow/status/statusDocument.ts"
 import { isCutOff, type ReportedFlow, type SummarizedProblem, type SummaryFacts } from "./facts.ts"
 import { describeWholeFlow, findLeftOut, selectPeerProblems } from "./wholeFlow.ts"
 import { checkSites } from "./sites.ts"
@@ -34,7 +34,7 @@ const bindCommands = ({ flow }: ReportedHandle, config: ReportedService["config"
 }
 
 /** The problems that the other fields of /status show too. */
-const listShown = (state: FlowState, { control = [], failover }: ReportedFlow): ReadonlyArray<SummarizedProblem> => {
+const listShown = (state: FlowState, { control, failover }: ReportedFlow): ReadonlyArray<SummarizedProblem> => {
   const failing = new Set(control.filter((one) => one.state === "problem").map(({ task }) => task))
   const isShown = ({ cause, owner }: SummarizedProblem): boolean => {
     if (owner.shownAs === "failover") return Boolean(failover)
@@ -97,12 +97,13 @@ const addOtherProcesses = (own: SummaryFacts, state: FlowState): SummaryFacts =>
 
 /** Builds /status. */
 export const reportStatus = (handles: ReadonlyArray<ReportedHandle>, service: ReportedService): StatusInput => ({
-  ...buildStatusDocument([], service),
-  flows: handles.flatMap((handle) => {
+  service: { name: "onceover", version: service.version },
+  startedAt: new Date(service.startedAtMs).toISOString(),
+  uptimeSeconds: (service.wallMs - service.startedAtMs) / 1000,
+  flows: handles.map((handle) => {
     const clusters = checkConditions(handle, service.config, service.wallMs)
-    return buildStatusDocument([handle], service).flows.map((flow) => {
-      const facts = addOtherProcesses(gatherFacts(handle, { ...flow, ...clusters }, service, handles), handle.state)
-      return { ...facts.flow, summary: summarizeFlow(facts) }
-    })
+    const flow = { ...describeFlow(handle, service.wallMs), ...clusters }
+    const facts = addOtherProcesses(gatherFacts(handle, flow, service, handles), handle.state)
+    return { ...facts.flow, summary: summarizeFlow(facts) }
   })
 })

@@ -17,6 +17,7 @@ import {
 } from "../../flow/findings/grouping.ts"
 import { listFirst } from "../../util/text.ts"
 import { inOrder, layOutRemedies, toAdviceStatus } from "../../flow/findings/remedy.ts"
+import { describeJudged } from "../../flow/findings/verdict.ts"
 import { type Cause, dateCause, diagnose } from "./causes.ts"
 import { attributeToDenials } from "./deniedTopics.ts"
 import {
@@ -67,7 +68,7 @@ const adviseWithoutCause = (facts: SummaryFacts): ReadonlyArray<Remedy> => {
   if (isFlowPromoted(flow)) return [{ text: "To see what is left to do", command: makeCommand("plan") }]
   if (isDormant(facts)) return [{ text: "Nothing needs to be done in this direction" }]
   if (flow.isFailoverDisabled === true) return [{ text: "Nothing needs to be done" }]
-  if (flow.failover === null || (flow.failover === undefined && flow.topics?.length === 0 && !isIdle(flow))) {
+  if (flow.failover === null || (flow.failover === undefined && flow.topics.length === 0 && !isIdle(flow))) {
     return [{ text: "The flow has not checked yet whether it could fail over. Check its status again in a minute" }]
   }
   if (!flow.failover || isIdle(flow) || hasFinding(flow, "failover-unplanned")) {
@@ -124,6 +125,7 @@ const restateAfterFailover = (facts: SummaryFacts, cause: Cause): Cause => {
   const { flow, makeCommand, problems } = facts
   if (cause.end !== "source" && cause.evidence?.code !== UNPROTECTED) return cause
   const { source, target } = flow
+  const found = problems.find(({ code }) => code === UNPROTECTED)
   const remedies = (findReplacement(facts, "source") === undefined ? null : [AFTER_REBUILD]) ??
     flow.failover?.findings.find(({ code }) => code === UNPROTECTED)?.remedies ??
     [{ text: `To see what is left to do once "${source}" is back`, command: makeCommand("plan") }]
@@ -131,7 +133,7 @@ const restateAfterFailover = (facts: SummaryFacts, cause: Cause): Cause => {
     ...cause,
     end: null,
     severity: "warning",
-    ...dateCause(facts, problems.find(({ code }) => code === UNPROTECTED)?.sinceMs ?? null),
+    ...found && dateCause(facts, found.sinceMs),
     headline: `"${target}" is the primary, and it is unprotected`,
     evidence: {
       code: UNPROTECTED,
@@ -170,7 +172,7 @@ const listNotes = (flow: ReportedFlow): ReadonlyArray<AdviceStatus> => {
         : `${explanation.join(". ")}: ${listFirst(listSubjects(group), NAMED_SUBJECTS)}`
       return toAdviceStatus({ code: group[0].code, message, remedies: mergeRemedies(group) })
     }),
-    ...accepted.map(({ code, text }) => toAdviceStatus({ code, message: text, remedies: [] }))
+    ...accepted.map((one) => toAdviceStatus({ code: one.code, message: describeJudged(one, "forecast"), remedies: [] }))
   ]
 }
 

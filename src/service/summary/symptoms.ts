@@ -189,7 +189,7 @@ const listCauseTraits = (problem: SummarizedProblem): ReadonlyArray<string> => {
 
 const toSymptom = (flow: ReportedFlow, problem: SummarizedProblem): Symptom => {
   const { follows = [], traits = [], ...presentation } = present(flow, problem)
-  const advice = problem.advice ?? toProblemStatus(problem)
+  const advice = toProblemStatus(problem)
   const where = problem.instance === undefined ? "" : ` in instance ${problem.instance}`
   const prefix = problem.owner.shownAs === "partition" ? `${nameSubject(problem)}${where}: ` : ""
   return {

@@ -1,8 +1,8 @@
 /** Adds what the other processes have reported to this process's status of a flow, and marks what it cannot know. Pure. */
 import { type LeftOutTopic, QUIET_MINUTES } from "../../flow/status/leftOut.ts"
 import { type FlowPeers, hasPeers, type PeerProblem } from "../../flow/status/peers.ts"
-import { formatProblem, nameSubject } from "../../flow/status/problems.ts"
-import { describeBlockage, toProblemStatus, toReason } from "../../flow/status/statusDocument.ts"
+import { nameSubject } from "../../flow/status/problems.ts"
+import { describeBlock, describeBlockage, toProblemStatus } from "../../flow/status/statusDocument.ts"
 import { GROUPS_TASK } from "../../flow/status/taskAges.ts"
 import { aboutTopic } from "../../flow/findings/finding.ts"
 import { inOrder } from "../../flow/findings/remedy.ts"
@@ -11,8 +11,8 @@ import { sum } from "../../util/sum.ts"
 import { LEFT_OUT } from "./conditions.ts"
 import { countOf, isRunning, type ReportedFlow, type SummarizedProblem, type SummaryFacts } from "./facts.ts"
 
-type Task = NonNullable<ReportedFlow["control"]>[number]
-type Group = NonNullable<ReportedFlow["groups"]>[number]
+type Task = ReportedFlow["control"][number]
+type Group = ReportedFlow["groups"][number]
 
 const identify = (problem: SummarizedProblem): string =>
   `${problem.owner.shownAs} ${problem.owner.name} ${problem.code} ${nameSubject(problem)}`
@@ -75,7 +75,7 @@ const addBlockage = (flow: ReportedFlow, problems: ReadonlyArray<PeerProblem>): 
   return {
     ...flow,
     state: "blocked",
-    ...describeBlockage(stalls, blocks),
+    reason: describeBlockage(stalls, blocks),
     isBlockedElsewhere: true,
     since: new Date(sinceMs).toISOString(),
     // The last poll of the lag may precede whatever blocks the flow.
@@ -92,7 +92,7 @@ const listPartitions = (flow: ReportedFlow, { isCutOff, problems }: WholeFlowFac
   if (blocks.size === 0 && !isUnknown) return flow.partitions
   return flow.partitions.map((at) => {
     const block = blocks.get(partitionNameOf(at))
-    if (block !== undefined) return { ...at, state: "blocked", ...toReason(block), blockedIn: block.instance }
+    if (block !== undefined) return { ...at, ...describeBlock(block), blockedIn: block.instance }
     const mayBeBlocked = isUnknown || (hasUnnamed && at.lag !== 0)
     return mayBeBlocked && at.state === "running" ? { ...at, isUnknown: true } : at
   })
@@ -103,18 +103,8 @@ const UNATTENDED = "this process does not run the task, and knows of no other pr
 const listTasks = (own: ReadonlyArray<Task>, { isCutOff, peers, problems }: WholeFlowFacts): ReadonlyArray<Task> => {
   const tasks = new Map(own.map((one): [string, Task] => {
     const isUnknown = one.state === "elsewhere" && (isCutOff || !hasPeers(peers))
-    return [
-      one.task,
-      isUnknown
-        ? {
-          ...one,
-          state: "problem",
-          isUnknown,
-          reasons: [UNATTENDED],
-          reasonDetails: [{ message: UNATTENDED, remedyLines: [] }]
-        }
-        : one
-    ]
+    const reasonDetails = [{ message: UNATTENDED, remedyLines: [] }]
+    return [one.task, isUnknown ? { ...one, state: "problem", isUnknown, reasonDetails } : one]
   }))
   const reported = problems.filter(({ owner }) => owner.shownAs === "task")
   for (const [task, ofTask] of Map.groupBy(reported, ({ owner }) => owner.name)) {
@@ -124,7 +114,6 @@ const listTasks = (own: ReadonlyArray<Task>, { isCutOff, peers, problems }: Whol
       ...known,
       task,
       state: "problem",
-      reasons: [...ofTask.map(formatProblem), ...known?.reasons ?? []],
       reasonDetails: [...ofTask.map(toProblemStatus), ...known?.reasonDetails ?? []]
     })
   }
@@ -141,7 +130,7 @@ const isSyncWorking = ({ failover }: ReportedFlow): boolean =>
 
 /** The leader has its own list. Another process has the groups that the leader has reported, and the names of the others. */
 const listGroups = (flow: ReportedFlow, { isCutOff, peers }: WholeFlowFacts): ReadonlyArray<Group> => {
-  const { control = [], failover, groups: own = [] } = flow
+  const { control, failover, groups: own } = flow
   if (own.length > 0 || control.some(({ succeededAt, task }) => task === GROUPS_TASK && succeededAt)) return own
   const { behindBelow = null, listed = [] } = (isCutOff ? null : peers.groups) ?? {}
   const uncounted = { behindRecords: 0, isBehindUnknown: true, partitions: {} }
@@ -155,7 +144,7 @@ const listGroups = (flow: ReportedFlow, { isCutOff, peers }: WholeFlowFacts): Re
 export const describeWholeFlow = (flow: ReportedFlow, facts: WholeFlowFacts): ReportedFlow => ({
   ...addBlockage(flow, facts.problems),
   processes: facts.isCutOff ? null : facts.peers.processes?.map((one, n) => ({ ...one, isSelf: n === 0 })) ?? null,
-  control: listTasks(flow.control ?? [], facts),
+  control: listTasks(flow.control, facts),
   groups: listGroups(flow, facts),
   partitions: listPartitions(flow, facts)
 })

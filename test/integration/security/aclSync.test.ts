@@ -185,12 +185,7 @@ describe("ACLs on topics", () => {
     const flow = { topics: [topic], name: topic, "group.id": topic, "group.protocol": "consumer" }
     const mirror = await startOnceover({ config: config("poor", flow) })
     try {
-      const tasks = async () => ((await mirror.status())?.flows[0] as unknown as {
-        readonly state: string
-        readonly control?: ReadonlyArray<
-          { readonly task: string; readonly state: string; readonly reasons: ReadonlyArray<string> }
-        >
-      } | undefined)
+      const tasks = async () => (await mirror.status())?.flows[0]
       await waitFor(
         "the four tasks to have a problem",
         mirror,
@@ -202,11 +197,11 @@ describe("ACLs on topics", () => {
       const found = await tasks()
       assert.strictEqual(found?.state, "running")
       assert.match(
-        found?.control?.find(({ task }) => task === "acls")?.reasons[0] ?? "",
+        found?.control?.find(({ task }) => task === "acls")?.reasonDetails[0]?.message ?? "",
         /CLUSTER_AUTHORIZATION_FAILED/
       )
       assert.match(
-        found?.control?.find(({ task }) => task === "settings")?.reasons[0] ?? "",
+        found?.control?.find(({ task }) => task === "settings")?.reasonDetails[0]?.message ?? "",
         /TOPIC_AUTHORIZATION_FAILED/
       )
     } finally {

@@ -28,6 +28,7 @@ import { load, makeRecords } from "../../kit/loader.ts"
 import { unique } from "../../kit/names.ts"
 import { type Config, type Onceover, parseLogs, startOnceover } from "../../kit/onceover.ts"
 import { until } from "../../kit/until.ts"
+import { listReasons } from "../../kit/taskReasons.ts"
 
 interface Flow {
   /** Of the flow and of its topic. */
@@ -345,7 +346,7 @@ describe("the minimal ACLs", () => {
       const wanted = ["settings", "acls", "groups", "deletes", "heartbeats", "checkpoints", "offset-syncs"]
       await until(async () => {
         tasks = (await states()).flatMap(({ control = [] }) =>
-          control.map(({ reasons, state, task }) => [task, state, ...reasons].join(" "))
+          control.map((one) => [one.task, one.state, ...listReasons(one)].join(" "))
         )
         return wanted.every((task) => tasks.includes(`${task} ok`)) &&
           tasks.filter((one) => !one.endsWith(" ok")).join() === `topic patterns problem ${missing}`

@@ -12,6 +12,7 @@ import { load, makeRecords } from "../../kit/loader.ts"
 import { startOnceover } from "../../kit/onceover.ts"
 import { sharedClusters, unique } from "../../kit/shared.ts"
 import { until } from "../../kit/until.ts"
+import { listReasons } from "../../kit/taskReasons.ts"
 
 const { source: east, target: west } = sharedClusters()
 const HEADER = "onceover-provenance"
@@ -112,8 +113,8 @@ describe("active/active", () => {
       await until(
         async () =>
           (await mirror.status())?.flows.some(({ control = [] }) =>
-            control.some(({ reasons }) =>
-              reasons.some((one) => one.includes(app) && /mirrored in both directions/.test(one))
+            control.some((task) =>
+              listReasons(task).some((one) => one.includes(app) && /mirrored in both directions/.test(one))
             )
           ),
         { timeoutMs: 30_000, what: "the group to be left alone with the reason" }

@@ -36,7 +36,7 @@ it("the page has the same order, and filters by every word", () => {
 })
 
 it("--flow keeps one flow, also in the JSON, and suggests a name for an unknown one", () => {
-  const fetched = { status: SHOPS, text: JSON.stringify(SHOPS) }
+  const fetched = { status: addSummaries(SHOPS), text: JSON.stringify(SHOPS) }
   const selected = Effect.runSync(selectFlow("sales-1")(fetched))
   for (const document of [selected.status, JSON.parse(selected.text)]) {
     assert.deepStrictEqual(document.flows.map(({ name }) => name), ["sales-1"])

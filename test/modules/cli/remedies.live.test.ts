@@ -78,7 +78,7 @@ it.live("status gives the command that skips a blocking record a line of its own
     const service = yield* startService({ ...yield* world.config({}), http: null }, { untilCaughtUp: false })
     const status = yield* Effect.repeat(service.status, {
       schedule: Schedule.spaced(50),
-      until: ({ flows }) => flows[0]?.partitions[0]?.reason?.includes("onceover skip") === true
+      until: ({ flows }) => flows[0]?.partitions[0]?.remedyLines !== undefined
     })
     const lines = renderStatus(status).split("\n").filter((line) => line.includes("onceover skip"))
     assert.match(lines.join("\n"), /^ +onceover skip \S+ --flow flow --topic orders --partition 0 --offset 0$/)

@@ -8,7 +8,7 @@ import { fetchStatus, renderFrame, renderStatus, StatusError, watchStatus } from
 import { serveHttp } from "../../../src/metrics/http.ts"
 import type { StatusInput } from "../../../src/metrics/status.ts"
 import { runCli, startCli } from "../../kit/cli.ts"
-import { MIGRATING, NO_HISTORY, NOTHING } from "../../kit/statusDocuments.ts"
+import { addSummaries, flow, MIGRATING, NO_HISTORY, NOTHING, partition, type Status } from "../../kit/statusDocuments.ts"
 import { runCommand } from "./runCommand.ts"
 
 const totals = {
@@ -22,52 +22,33 @@ const totals = {
   deadLetters: 2
 }
 
-const document: StatusInput = {
+const unsummarized: Status = {
   service: { name: "onceover", version: "9.9.9" },
   startedAt: "2026-01-01T00:00:00.000Z",
   uptimeSeconds: 61.4,
-  flows: [{
-    name: "east->west",
-    source: "east",
-    target: "west",
-    mode: "share",
+  flows: [flow("east->west", {
     guarantee: {
       wanted: "exactly-once",
       effective: "at-least-once",
       binding: "none",
       reasons: ["ledger: the target has no transactions"]
     },
-    state: "running",
-    reason: null,
-    since: "2026-01-01T00:00:00.000Z",
-    lanes: 2,
     totals,
     partitions: [
-      {
-        topic: "orders",
-        partition: 0,
-        targetTopic: "east.orders",
-        position: 1_000,
-        lag: 5,
-        rate: 10.6,
-        latencySeconds: 0.25,
-        state: "running",
-        reason: null
-      },
-      {
-        topic: "orders",
-        partition: 1,
-        targetTopic: "east.orders",
+      partition("orders", 0, { lag: 5, rate: 10.6, latencySeconds: 0.25 }),
+      partition("orders", 1, {
         position: null,
         lag: null,
-        rate: 0,
         latencySeconds: null,
         state: "blocked",
         reason: "offset 7:\u001b[31m too large"
-      }
+      })
     ]
-  }]
+  })]
 }
+const document = addSummaries(unsummarized)
+
+const render = (flows: Status["flows"]) => renderStatus(addSummaries({ ...unsummarized, flows }))
 
 /** `asked` receives the Authorization header of each request. */
 const web = (answer: string, code = 200, asked: Array<string | undefined> = []) =>
@@ -154,6 +135,12 @@ describe("onceover status", () => {
       }
       const url = yield* web("no", 404)
       assert.include((yield* Effect.flip(fetchStatus(new URL(url)))).message, "the server responded with 404")
+    })))
+
+  it.live("names the release of a service whose status it cannot read", () =>
+    Effect.scoped(Effect.gen(function*() {
+      const url = yield* web(JSON.stringify({ ...unsummarized, service: { name: "onceover", version: "0.4.0" } }))
+      assert.include((yield* Effect.flip(fetchStatus(new URL(url)))).message, "is served by onceover 0.4.0")
     })))
 
   it.live("keeps the URL's path prefix, as needed behind a proxy", () =>
@@ -259,17 +246,17 @@ describe("onceover status --watch", () => {
 })
 
 it("shows lag in seconds, paused topics, throttling and which groups are ready to fail over", () => {
-  const flows = document.flows.map((flow) => ({
+  const flows = unsummarized.flows.map((flow) => ({
     ...flow,
     lagSeconds: 12.5,
-    pausedTopics: ["audit"],
+    topics: [{ topic: "audit", state: "paused" as const }],
     throttling: [{ cluster: "west", seconds: 3, quota: "producer_byte_rate" }],
     groups: [
       { group: "billing", ready: true, behindRecords: 0, partitions: { synced: 2 } },
       { group: "search", ready: false, behindRecords: 40, partitions: { synced: 1, behind: 1 } }
     ]
   }))
-  const text = renderStatus({ ...document, flows })
+  const text = render(flows)
   assert.include(text, "lag 5 (12.5 s)")
   assert.include(text, "the lag of 1 more partition is unknown")
   assert.include(text, "paused     audit")
@@ -284,21 +271,21 @@ it("does not show a synced group as ready to fail over while a finding about it 
   const groups = ["audit", "billing", "search"]
     .map((group) => ({ group, ready: true, behindRecords: 0, partitions: { synced: 2 } }))
   const flows = [{ ...MIGRATING, groups, failover: { ...MIGRATING.failover!, findings } }]
-  assert.match(renderStatus({ ...document, flows }), /billing +no .*\n +audit +yes .*\n +search +yes /)
+  assert.match(render(flows), /billing +no .*\n +audit +yes .*\n +search +yes /)
 })
 
 it("says that the data at risk is unknown while a blocked flow cannot read its source", () => {
   const partitions = MIGRATING.partitions.map((one) => ({ ...one, lag: null }))
   const blocked = { ...MIGRATING, state: "blocked" as const, secondsAtRisk: null }
-  assert.match(renderStatus({ ...document, flows: [{ ...blocked, partitions }] }), /at risk +unknown, because/)
-  assert.match(renderStatus({ ...document, flows: [blocked] }), /at risk +3,915 records in 27 partitions\n/)
+  assert.match(render([{ ...blocked, partitions }]), /at risk +unknown, because/)
+  assert.match(render([blocked]), /at risk +3,915 records in 27 partitions\n/)
 })
 
 it("shows a paused topic's partitions as paused, unless they are blocked", () => {
-  const render = (pausedTopics: ReadonlyArray<string>) =>
-    renderStatus({ ...document, flows: document.flows.map((flow) => ({ ...flow, pausedTopics })) })
-  assert.match(render(["orders"]), /orders-1 .* blocked: offset 7.*\n +orders-0 .* paused\n/)
-  assert.match(render(["audit"]), /orders-0 .* running\n/)
+  const pause = (topic: string) =>
+    render(unsummarized.flows.map((one) => ({ ...one, topics: [{ topic, state: "paused" }] })))
+  assert.match(pause("orders"), /orders-1 .* blocked: offset 7.*\n +orders-0 .* paused\n/)
+  assert.match(pause("audit"), /orders-0 .* running\n/)
 })
 
 it("shows each topic as mirroring, paused or promoted", () => {
@@ -307,15 +294,15 @@ it("shows each topic as mirroring, paused or promoted", () => {
     { topic: "clicks", state: "mirroring" },
     { topic: "orders", state: "promoted" }
   ] as const
-  const flows = document.flows.map((flow) => ({ ...flow, topics, pausedTopics: ["audit", "orders"] }))
+  const flows = unsummarized.flows.map((flow) => ({ ...flow, topics }))
   assert.match(
-    renderStatus({ ...document, flows }),
+    render(flows),
     /mirroring  clicks\n +paused     audit\n +promoted   orders\n[^]*orders-0 .* promoted\n/
   )
 })
 
 it("fits 150 topics on a screen, with the verdict, the findings and the highest lag first", () => {
-  const migration = { ...document, flows: [MIGRATING] }
+  const migration = addSummaries({ ...document, flows: [MIGRATING] })
   const text = renderStatus(migration, "brief")
   assert.isBelow(text.split("\n").length, 37)
   assert.match(text, /failover   NOT ready[^]*at risk [^]*problem [^]*next       Stop their producer\./)

@@ -4,9 +4,9 @@ import { formatTime, listFirst } from "../../../util/text.ts"
 import type { ControlRecords } from "../../../flow/control/recordKind.ts"
 import type { ClientLocations } from "../locations.ts"
 import { findDefinition, isAboutService } from "../../../catalog/catalog.ts"
-import { aboutFlow, describeFinding } from "../../../flow/findings/finding.ts"
+import { aboutFlow } from "../../../flow/findings/finding.ts"
 import { makeCommand } from "../../../flow/findings/commandText.ts"
-import { compareSeverity, describeJudged } from "../../../flow/findings/verdict.ts"
+import { compareSeverity } from "../../../flow/findings/verdict.ts"
 import { isDamage } from "../../../integrity/replay/replaceCopy.ts"
 import { layOutRemedies } from "../../../flow/findings/remedy.ts"
 import { ensureRemedy } from "../../../flow/findings/exits.ts"
@@ -144,11 +144,7 @@ export const toFailoverStatus = (verdict: ReadinessVerdict, wallMs: number): Fai
   at: new Date(verdict.checkedAtMs ?? wallMs).toISOString(),
   ready: verdict.findings.every(({ outcome }) => outcome !== "stops"),
   findings: verdict.findings.map(ensureRemedy).map(toDatedStatus).toSorted(compareSeverity)
-    .map((finding) => ({
-      ...finding,
-      text: finding.outcome === "allowed" ? describeJudged(finding, "forecast") : describeFinding(finding),
-      remedyLines: layOutRemedies(finding.remedies)
-    })),
+    .map((finding) => ({ ...finding, remedyLines: layOutRemedies(finding.remedies) })),
   ...verdict.locations,
   groupsSyncedAt: formatTime(verdict.groupsSyncedAtMs)
 })

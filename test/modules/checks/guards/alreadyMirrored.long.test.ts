@@ -11,6 +11,7 @@ import type { Plain } from "../../../kit/configFile.ts"
 import { type FlowWorld, makeFlowWorld, valuesOf } from "../../service/flowWorld.ts"
 import { removeTopic } from "../../service/removeTopic.ts"
 import { itVirtual } from "../../../kit/virtualTime.ts"
+import { listReasons } from "../../../kit/taskReasons.ts"
 
 const RENAMED = { name: "renamed", "group.id": "renamed" }
 const AGAIN = { "on.already.mirrored": "continue" }
@@ -198,7 +199,7 @@ describe("target records of unknown origin", () => {
         const inStatus = Effect.gen(function*() {
           const service = yield* startService({ ...(yield* world.config({})), http: null }, ONCE)
           yield* service.ended
-          return (yield* service.status).flows[0]?.control?.flatMap(({ reasons }) => reasons) ?? []
+          return (yield* service.status).flows[0]?.control.flatMap(listReasons) ?? []
         })
         assert.match(
           (yield* Effect.provide(Effect.scoped(inStatus), Logger.layer([]))).join("\n"),

@@ -4,6 +4,7 @@ import { Effect, Logger } from "effect"
 import { startService } from "../../../../src/service/service.ts"
 import { makeFlowWorld } from "../../service/flowWorld.ts"
 import { itVirtual } from "../../../kit/virtualTime.ts"
+import { toAdviceStatus } from "../../../../src/flow/findings/remedy.ts"
 
 const makeWorld = Effect.gen(function*() {
   const world = yield* makeFlowWorld()
@@ -36,7 +37,10 @@ describe("a flow that does not keep partition order", () => {
         return yield* service.status
       }).pipe(Effect.scoped, Effect.provide(Logger.layer([logger])))
       assert.deepStrictEqual(aboutOrder(lines), expected)
-      assert.deepStrictEqual(status.flows[0]?.control?.find(({ task }) => task === "ordering")?.reasons, expected)
+      const shown = status.flows[0]?.control.find(({ task }) => task === "ordering")?.reasonDetails
+      const found = report.flows[0]?.runFindings.filter(({ code }) => code === "order-not-kept")
+      assert.lengthOf(shown!, 2)
+      assert.deepStrictEqual(shown, found?.map(toAdviceStatus))
     }))
 
   itVirtual("leaves out only the compacted topics, until the file accepts the risk", () =>

@@ -10,6 +10,7 @@ import { type FlowWorld, makeFlowWorld } from "../../service/flowWorld.ts"
 import { removeTopic } from "../../service/removeTopic.ts"
 import { unseen } from "../../mirror/unseen.ts"
 import { itVirtual } from "../../../kit/virtualTime.ts"
+import { listReasons } from "../../../kit/taskReasons.ts"
 
 const ONCE = { untilCaughtUp: true }
 const KEPT = { "replication.policy": "identity" }
@@ -94,7 +95,7 @@ describe("renamed target topics", () => {
         const inStatus = Effect.gen(function*() {
           const service = yield* startService({ ...(yield* world.config(KEPT)), http: null }, ONCE)
           yield* Effect.flip(service.ended)
-          return (yield* service.status).flows[0]?.control?.flatMap(({ reasons }) => reasons) ?? []
+          return (yield* service.status).flows[0]?.control.flatMap(listReasons) ?? []
         })
         assert.match((yield* Effect.provide(Effect.scoped(inStatus), Logger.layer([]))).join("\n"), ABOUT)
         yield* silent(world, { ...KEPT, name: "new", "group.id": "new" })

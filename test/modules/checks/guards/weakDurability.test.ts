@@ -4,6 +4,7 @@ import { Effect, Logger } from "effect"
 import { startService } from "../../../../src/service/service.ts"
 import { makeFlowWorld } from "../../service/flowWorld.ts"
 import { itVirtual } from "../../../kit/virtualTime.ts"
+import { toAdviceStatus } from "../../../../src/flow/findings/remedy.ts"
 
 const UNCLEAN = "unclean.leader.election.enable"
 const MIN_ISR = "min.insync.replicas"
@@ -25,7 +26,8 @@ describe("weak topics", () => {
           replication: 2,
           settings: { "cleanup.policy": "compact", [MIN_ISR]: "1", [UNCLEAN]: "false" }
         })
-        const warnings = weak((yield* check({})).flows[0]?.warnings)
+        const checked = (yield* check({})).flows[0]!
+        const warnings = weak(checked.warnings)
         assert.lengthOf(warnings, 3)
         const [replicas, minIsr, unclean] = warnings
         assert.match(replicas ?? "", /^topic __onceover_control_flow on "east" .*: it has 2 replicas instead of 3\./)
@@ -46,8 +48,8 @@ describe("weak topics", () => {
         yield* until("the warnings", () => weak(logged).length >= 3)
         assert.isTrue(east.state.topics.has("west.new"))
         assert.deepStrictEqual(weak(logged), warnings)
-        const status = JSON.stringify(yield* service.status)
-        for (const warning of warnings) assert.include(status, JSON.stringify(warning))
+        const shown = (yield* service.status).flows[0]!.control.flatMap(({ reasonDetails }) => reasonDetails)
+        assert.includeDeepMembers(shown, checked.runFindings.filter(({ code }) => code === "weak-durability").map(toAdviceStatus))
       })
   )
 

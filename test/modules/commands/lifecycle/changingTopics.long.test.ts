@@ -4,6 +4,7 @@ import { Effect } from "effect"
 import { makeRecoveryWorld } from "./recoveryWorld.ts"
 import { inVirtualTime } from "../../../kit/virtualTime.ts"
 import { controlTopicName } from "../../../../src/flow/control/controlLog.ts"
+import { listReasons } from "../../../kit/taskReasons.ts"
 
 describe("a round trip", () => {
   it(
@@ -25,7 +26,7 @@ describe("a round trip", () => {
         yield* until(() => east.read("early") + east.read("later") + east.read("wanted") === "defgl")
         const { control } = (yield* service.status).flows[1]!
         assert.match(
-          control!.find(({ task }) => task === "new topics")!.reasons.join(),
+          listReasons(control.find(({ task }) => task === "new topics")).join(),
           /early, later.*local is not mirrored/
         )
 

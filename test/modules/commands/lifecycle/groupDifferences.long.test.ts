@@ -200,7 +200,7 @@ describe("failover.accept", () => {
         const { failover, summary } = yield* afterCheck
         assert.isTrue(failover.ready, JSON.stringify(failover))
         assert.sameMembers(listCodes(failover), ["group-ahead", "group-not-ready"])
-        for (const { text } of failover.findings) assert.include(text, "accepted in failover.accept")
+        for (const { allow } of failover.findings) assert.strictEqual(allow, "failover.accept")
         assert.deepStrictEqual(summary.causes, [])
 
         yield* west.consumeThrough("other", "orders", "c")

@@ -7,6 +7,7 @@ import { CLUSTER_AUTHORIZATION_FAILED } from "../../../../src/kafka/wire/protoco
 import { installAcls } from "../../../kit/embedded/acls.ts"
 import { editResponses } from "../../../kit/embedded/intercept.ts"
 import { listCodes, makeRecoveryWorld } from "./recoveryWorld.ts"
+import { listReasons } from "../../../kit/taskReasons.ts"
 
 /** Writes a record every 5 seconds. Returns the flow's last status. */
 const assertStaysReady = Effect.fnUntraced(function*({ east, start }, seconds: number) {
@@ -33,7 +34,7 @@ it("is ready if it may not list the ACLs, unless it must copy them all", () =>
     for (const cluster of [world.east, world.west]) installAcls(cluster)
     editResponses(world.east, describeAcls, (response) => ({ ...response, errorCode: CLUSTER_AUTHORIZATION_FAILED }))
     const { control } = yield* Effect.scoped(assertStaysReady(world, 20))
-    assert.include(control.find(({ task }) => task === "acls").reasons.join(), "lacks DESCRIBE")
+    assert.include(listReasons(control.find(({ task }) => task === "acls")).join(), "lacks DESCRIBE")
     yield* world.configure({ "sync.acls": "all" })
     const { status } = yield* world.start
     yield* Effect.sleep("50 seconds")

@@ -12,7 +12,7 @@ import { makeOperatedWorld, runWords, succeed } from "./operator.ts"
 
 type World = Effect.Success<ReturnType<typeof makeOperatedWorld>>
 
-const listOpen = (findings: ReadonlyArray<Omit<FailoverStatus["findings"][number], "text">>) =>
+const listOpen = (findings: ReadonlyArray<Omit<FailoverStatus["findings"][number], "remedyLines">>) =>
   findings.filter(({ severity }) => severity !== "note").map(({ code, subject }) => `${code} ${subject.name}`)
 
 const checkOnce = ({ loaded }: World) => Effect.map(readFindings(loaded, loaded.flows[0]!), listOpen)

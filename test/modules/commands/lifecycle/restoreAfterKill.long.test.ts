@@ -6,6 +6,7 @@ import { provideTransforms } from "../../../../src/index.ts"
 import { listStoredGaps } from "../../../../src/flow/state/storedGaps.ts"
 import { listCodes, watchVerdict, type World } from "./recoveryWorld.ts"
 import { backUp, inWorld, listReports, openControlLog, readCopy, saveKnownLogs } from "./truncationWorld.ts"
+import { describeFinding } from "../../../../src/flow/findings/finding.ts"
 
 const WITHOUT_MAP = { "offset.map.enabled": false, "sync.group.offsets.enabled": false, "failover.strict": false }
 const CLICKS = 260
@@ -44,7 +45,7 @@ it.each(["share", "consumer"])(
       Effect.fnUntraced(function*(world) {
         const restore = yield* runUntilKilled(world, backUp(world, true))
         restore("UVWXY")
-        const [, command] = /run onceover (replay .*--yes)/.exec((yield* awaitStall(world)).text)!
+        const [, command] = /run onceover (replay .*--yes)/.exec(describeFinding(yield* awaitStall(world)))!
         assert.strictEqual(readCopy(world), "abcdefghij")
         yield* world.follow({ remedies: [{ text: "", command: ["onceover", ...command!.split(" ")] }] })
         yield* world.until(() => readCopy(world).endsWith("Y"))

@@ -5,6 +5,7 @@ import { Effect, type Scope } from "effect"
 import type { Plain } from "../../../kit/configFile.ts"
 import { listCodes, watchVerdict, type World } from "./recoveryWorld.ts"
 import { backUp, forgetProgress, inWorld, listReports, readCopy } from "./truncationWorld.ts"
+import { describeFinding } from "../../../../src/flow/findings/finding.ts"
 
 describe.each(["share", "consumer"])("in %s mode", (protocol) => {
   const test = <E>(body: (world: World) => Effect.Effect<void, E, Scope.Scope>, more: Plain = {}) =>
@@ -88,7 +89,7 @@ describe.each(["share", "consumer"])("in %s mode", (protocol) => {
               false,
               (flow) => listCodes(flow.failover).includes("partition-stalled")
             )
-            return findings.find(({ code }) => code === "partition-stalled")!.text
+            return describeFinding(findings.find(({ code }) => code === "partition-stalled")!)
           })
           assert.match(yield* Effect.scoped(findStall), /could not be determined.*has no offset map/)
           world.east.write("orders", "123")

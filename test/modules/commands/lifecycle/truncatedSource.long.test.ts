@@ -8,6 +8,7 @@ import { encodeBatch } from "../../../kit/batches.ts"
 import type { Plain } from "../../../kit/configFile.ts"
 import { listCodes, watchVerdict, type World } from "./recoveryWorld.ts"
 import { electUncleanly, forgetEnds, listReports, makeWorld, readCopy } from "./truncationWorld.ts"
+import { describeFinding } from "../../../../src/flow/findings/finding.ts"
 
 const HELD = "unread-before-start"
 
@@ -214,7 +215,7 @@ it("a flow that cannot order the replay is not ready and mirrors no new record, 
       electUncleanly(world, 3, "UVWXYZ")
       const { findings } = yield* awaitVerdict(false)
       const stalled = findings.find(({ code }) => code === "partition-stalled")!
-      assert.match(stalled.text, /truncated from offset 6 to 3.*another flow or application reads invoices/)
+      assert.match(describeFinding(stalled), /truncated from offset 6 to 3.*another flow or application reads invoices/)
       // Without a task, the summary would attribute the stall to any DENY on the topic.
       assert.strictEqual(stalled.cause?.task, "truncation")
       assert.strictEqual(readCopy(world), "abcdef")

@@ -40,7 +40,7 @@ describe.concurrent("pause and resume", () => {
         yield* command(world, "resume", ["a"])
         yield* mirrored(world, "a", 2)
         assert.deepStrictEqual([world.values("east.a"), world.values("east.b")], [["1", "2"], ["1", "2"]])
-        assert.deepStrictEqual((yield* service.status).flows[0]?.pausedTopics, [])
+        assert.deepStrictEqual((yield* service.status).flows[0]?.topics.filter(({ state }) => state !== "mirroring"), [])
       }))
   }
 

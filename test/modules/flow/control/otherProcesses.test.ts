@@ -9,6 +9,7 @@ import { flowOf, loadFlow, type Plain } from "../../../kit/configFile.ts"
 import { type FlowWorld, makeFlowWorld } from "../../service/flowWorld.ts"
 import { findTask } from "../status/flowStates.ts"
 import { itVirtual } from "../../../kit/virtualTime.ts"
+import { listReasons } from "../../../kit/taskReasons.ts"
 
 const OTHER: Plain = { topics: ["payments"], "replication.policy": "identity", "tasks.max": 2 }
 const ABOUT = /^another process runs flow flow with different settings \(/
@@ -36,7 +37,7 @@ const process = (world: FlowWorld, settings: Plain): Effect.Effect<Process, neve
     let reasons: ReadonlyArray<string> = []
     const look = Effect.gen(function*() {
       const { flows: [flow] } = yield* service.status
-      reasons = flow?.control?.filter(({ task }) => task === "processes").flatMap((task) => task.reasons) ?? []
+      reasons = flow?.control?.filter(({ task }) => task === "processes").flatMap(listReasons) ?? []
       yield* Effect.sleep(20)
     })
     yield* Effect.forkScoped(Effect.forever(look))

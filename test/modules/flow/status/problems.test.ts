@@ -118,10 +118,7 @@ describe("the store of problems", () => {
       const replay: ProblemOwner = { name: "replay", shownAs: "stall" }
       state.setState("starting", "restarting", 0)
       state.problems.report(replay, [{ message: "waiting", remedies: [{ text: "To stop", command: ["cancel"] }] }])
-      assert.deepStrictEqual(describeState(state).reasonDetail, {
-        message: "waiting",
-        remedyLines: [{ kind: "text", text: "To stop, run:" }, { kind: "command", text: "cancel" }]
-      })
+      assert.deepStrictEqual(describeState(state), { state: "starting", reason: "waiting. To stop, run cancel" })
       state.problems.report(replay, [])
       assert.deepStrictEqual(describeState(state), { state: "starting", reason: "restarting" })
     }))

@@ -2,13 +2,13 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { makeFlowMetrics } from "../../../../src/metrics/flowMetrics.ts"
 import { makeFlowState } from "./flowStates.ts"
-import { buildStatusDocument } from "../../../../src/flow/status/statusDocument.ts"
+import { describeFlow } from "../../../../src/flow/status/statusDocument.ts"
 
 const makeFlow = Effect.gen(function*() {
   const state = makeFlowState()
   const metrics = yield* makeFlowMetrics("flow", "consumer")
   const statusAt = (wallMs: number) =>
-    buildStatusDocument([{ metrics, state }], { version: "0", startedAtMs: 0, wallMs }).flows[0]!
+    describeFlow({ metrics, state }, wallMs)
   return { metrics, state, statusAt }
 })
 

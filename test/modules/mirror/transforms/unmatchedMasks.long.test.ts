@@ -85,7 +85,7 @@ describe.concurrent("a mask that matches nothing in one topic", () => {
       world.append("orders", 0, ...repeat(RENAMED, 150))
       yield* service.awaitBody(
         "/status",
-        /"masks","state":"problem","reasons":\["[^\]]*stopped matching in east.orders[^\]]*moved[^\]:]*"\]/
+        /"masks","state":"problem","reasonDetails":\[\{[^\]]*stopped matching in east.orders[^\]]*moved[^\]]*\]\}\]/
       )
       assert.notMatch(yield* service.get("/metrics"), gauge("east.wrapped"))
       assert.lengthOf(service.lines.filter((line) => line.startsWith(`transform "mask"`)), 2)

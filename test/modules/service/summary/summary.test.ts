@@ -18,7 +18,6 @@ import {
   SOURCE_DOWN,
   WELL
 } from "./outages.ts"
-import { inferSummary } from "../../../../src/service/summary/earlierRelease.ts"
 import { BACKLOG, findBacklog, findPauses, PAUSE, SIDELINED } from "../../../../src/service/summary/conditions.ts"
 import { listReachFindings } from "../../../../src/flow/status/reach.ts"
 
@@ -253,12 +252,6 @@ describe("a flow's summary", () => {
 
   it("shows a stalled sync once, although both its task and the failover check report it", () => {
     assert.lengthOf(listHeadlines(STALLED_SYNC), 1)
-    // An earlier release has the connection only in its text.
-    const reason = "no pass has succeeded since noon: denied"
-    const findings = [makeFlowFinding("sync-stalled", `the ACLs on "west" may be out of date, because ${reason}`)]
-    const control = [{ task: "acls", state: "problem", reasons: [reason], at: null } as const]
-    const { flow } = edit(WELL, { control, failover: { ...READY, ready: false, findings } })
-    assert.lengthOf(inferSummary(status(flow), flow).causes, 1)
   })
 
   it("is the same if every message is replaced by random text", () => {
