@@ -15,6 +15,7 @@ import { renderReadiness } from "./failoverLines.ts"
 import { pointToReference, renderFindings } from "./findingLines.ts"
 import { guaranteeLines } from "./guaranteeLines.ts"
 import { indent, table } from "./table.ts"
+import { listStopping } from "../flow/findings/verdict.ts"
 
 export interface CheckArgs {
   readonly file: string
@@ -91,8 +92,8 @@ const renderTopics = ({ topics }: Flow, detail: Detail): string => {
 }
 
 /** A denied request can end the check before it lists the missing ACLs. */
-const lacksAcls = ({ problems, rights }: Flow): boolean =>
-  rights.length > 0 || problems.some((problem) => problem.includes("_AUTHORIZATION_FAILED"))
+const lacksAcls = ({ rights, runFindings }: Flow): boolean =>
+  rights.length > 0 || listStopping(runFindings).some(({ message }) => message.includes("_AUTHORIZATION_FAILED"))
 
 const adviseOnAcls = (flow: Flow): ReadonlyArray<string> => {
   if (!lacksAcls(flow)) return []
@@ -113,7 +114,11 @@ const renderFailover = (flow: Flow, detail: Detail): ReadonlyArray<string> => {
 const renderFlow = (flow: Flow, detail: Detail): string => {
   const labelLines = (label: string, texts: ReadonlyArray<string>) =>
     shortenLines(texts, detail).map((text) => `${label.padEnd(10)} ${text}`)
-  const verdict = !flow.enabled ? "is disabled" : flow.problems.length === 0 ? "would run" : "would not run"
+  const verdict = !flow.enabled
+    ? "is disabled"
+    : listStopping(flow.runFindings).length === 0
+    ? "would run"
+    : "would not run"
   const lines = [
     `group      ${flow.groupId} (${flow.mode})`,
     ...guaranteeLines(flow.guarantee, "none"),

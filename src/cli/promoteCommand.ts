@@ -15,6 +15,7 @@ import { countOpenFindings } from "./failoverLines.ts"
 import { nameProblems, pointToReference, renderFindings, type ShownFinding } from "./findingLines.ts"
 import { indent, table } from "./table.ts"
 import { renderVerify } from "./verifyCommand.ts"
+import { listStopping } from "../flow/findings/verdict.ts"
 
 const UNIT_MS: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: 3_600_000 }
 
@@ -125,7 +126,7 @@ const destinationOf = ({ groupMove, source, target }: PromotedFlow): string =>
   groupMove?.isBack === true ? source : target
 
 const formatVerdict = (flow: PromotedFlow, { dryRun }: PromoteReport): string => {
-  const isOk = flow.problems.length === 0
+  const isOk = listStopping(flow.findingDetails).length === 0
   const [subject, is, done] = flow.groupMove !== null && flow.topics.length === 0
     ? ["the groups ", "are", "moved"]
     : ["", "is", "promoted"]

@@ -13,6 +13,7 @@ import { defineReportCommand, printError } from "./command.ts"
 import { type Detail, layOutReport, listNames, takeShown } from "./detail.ts"
 import { nameProblems, pointToReference, renderAdvice, renderFindings, type ShownFinding } from "./findingLines.ts"
 import { indent, table } from "./table.ts"
+import { listStopping } from "../flow/findings/verdict.ts"
 
 /** The operator chooses for each topic, so a long table has a row for each topic in place of each partition, and loses none. */
 const tabulateStranded = (stranded: ReversedFlow["stranded"], detail: Detail): string =>
@@ -57,11 +58,11 @@ const listShown = ({ findingDetails, reversed }: ReversedFlow, report: ReverseRe
   findingDetails.filter((one) => !isInVerdict(report, one) && !(reversed && one.code === "stranded-output"))
 
 const formatFlow = (flow: ReversedFlow, report: ReverseReport, detail: Detail): string => {
-  const { adoptedTopics, name, problems, processes, repeated, reversed, source, target, topics } = flow
+  const { adoptedTopics, name, processes, repeated, reversed, source, target, topics } = flow
   const verdict = reversed
     ? repeated ? "was reversed already" : "is reversed"
     : report.dryRun
-    ? problems.length === 0 ? "can be reversed" : "can NOT be reversed"
+    ? listStopping(flow.findingDetails).length === 0 ? "can be reversed" : "can NOT be reversed"
     : "is NOT reversed"
   const lines = [
     `topics: ${listNames(topics, detail) || "none"}`,

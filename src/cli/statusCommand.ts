@@ -28,14 +28,7 @@ import {
 import { type Audience, type Detail, fitReport, listNames, renderTable, shortenLines, takeShown } from "./detail.ts"
 import { describeMoved } from "./failoverLines.ts"
 import { pointToReference, renderAdviceStatus, renderFindings } from "./findingLines.ts"
-import {
-  announceFlows,
-  compareFlows,
-  findTrouble,
-  hasTopics,
-  MAX_UNTABULATED,
-  renderFlowTable
-} from "./flowTable.ts"
+import { announceFlows, compareFlows, findTrouble, hasTopics, MAX_UNTABULATED, renderFlowTable } from "./flowTable.ts"
 import { guaranteeLines } from "./guaranteeLines.ts"
 import { announceFlow, renderSummary, renderSymptoms, renderWarnings } from "./summaryLines.ts"
 import { indent } from "./table.ts"
@@ -93,7 +86,9 @@ const describeUnreadable = ({ href }: URL, text: string): string =>
   Option.match(decodeService(text), {
     onNone: () => `${href} did not return an onceover status document`,
     onSome: ({ service }) =>
-      `${href} is served by onceover ${escapeControls(service.version)}, whose status this release cannot read. Run the status command of that release, or open its status page`
+      `${href} is served by onceover ${
+        escapeControls(service.version)
+      }, whose status this release cannot read. Run the status command of that release, or open its status page`
   })
 
 /** The address at which this machine reaches the service of a file. Returns a message if the file does not determine one. */

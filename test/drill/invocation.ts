@@ -2,6 +2,7 @@
 import type { FindingCode } from "../../src/catalog/catalog.ts"
 import type { JudgedFinding } from "../../src/flow/findings/verdict.ts"
 import type { Route } from "./setup.ts"
+import { addLines } from "../kit/reports.ts"
 
 /** The fields of the `--json` reports that the oracle reads. */
 export interface FlowReport {
@@ -77,7 +78,9 @@ export class Invocation {
 
   finish(code: number, out: string): void {
     this.code = code
-    if (out.startsWith("{")) this.flows = (JSON.parse(out) as { flows?: ReadonlyArray<FlowReport> }).flows ?? []
+    if (out.startsWith("{")) {
+      this.flows = (JSON.parse(out) as { flows?: ReadonlyArray<FlowReport> }).flows?.map(addLines) ?? []
+    }
   }
 
   report({ flow, turns }: Route): FlowReport | undefined {

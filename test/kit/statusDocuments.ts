@@ -83,7 +83,11 @@ const listProblems = (one: Flow): ReadonlyArray<SummarizedProblem> => {
   const own = (owner: SummarizedProblem["owner"], problems: ReadonlyArray<FlowProblem>) =>
     problems.map((problem) => ({ ...problem, owner, sinceMs: Date.parse(one.since) }))
   const { blocked = [], running = [] } = Object.groupBy(one.partitions, ({ state }) => state)
-  const blocks = blocked.map((at) => ({ message: at.reason ?? "", subject: aboutTopic(at.topic), partition: at.partition }))
+  const blocks = blocked.map((at) => ({
+    message: at.reason ?? "",
+    subject: aboutTopic(at.topic),
+    partition: at.partition
+  }))
   const failing = one.control.filter(({ state }) => state === "problem")
   return [
     ...own({ name: "state", shownAs: "state" }, one.reason === null ? [] : [{ message: one.reason }]),
@@ -183,7 +187,10 @@ const blocked = flow("audit to west", {
     {
       task: "acls",
       state: "problem",
-      reasonDetails: [{ message: "User:audit may not be given READ on east.audit: the target has no authorizer", remedyLines: [] }],
+      reasonDetails: [{
+        message: "User:audit may not be given READ on east.audit: the target has no authorizer",
+        remedyLines: []
+      }],
       at: "2026-01-01T01:06:00.000Z"
     }
   ],

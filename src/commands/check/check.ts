@@ -6,7 +6,7 @@ import type { SampledRecord } from "../session/preview/sample.ts"
 import type { MissingAcl } from "../../sync/acls/missingAcls.ts"
 import { shareClusters } from "../../flow/sharedClusters.ts"
 import { readFindings } from "../readiness.ts"
-import { describeByOutcome, type JudgedFinding, judgeForRun } from "../../flow/findings/verdict.ts"
+import { type JudgedFinding, judgeForRun, listStopping } from "../../flow/findings/verdict.ts"
 import { findDirections, selectFlows } from "../selection.ts"
 import { aboutFlow, type Finding, makeFinding, makeFindings } from "../../flow/findings/finding.ts"
 import { inStep, openStepDetail } from "../progress.ts"
@@ -89,10 +89,6 @@ export interface CheckedFlow {
   readonly changes: ReadonlyArray<string>
   /** What `run` would find. The flow would not start if the outcome of one is "stops". */
   readonly runFindings: ReadonlyArray<JudgedFinding>
-  /** Those that stop it, as text. */
-  readonly problems: ReadonlyArray<string>
-  /** The others, as text. */
-  readonly warnings: ReadonlyArray<string>
   /** Present if a sample was requested, and the flow could be examined. */
   readonly samples?: ReadonlyArray<SampledRecord>
   /** What `promote` would find. These do not keep the flow from running. Absent unless the flow could be examined. */
@@ -173,7 +169,7 @@ const checkFlow = (
     : Effect.succeed(empty)
   return Effect.map(
     Effect.scoped(examined),
-    (found) => ({ ...head, ...found ?? empty, ...describeByOutcome(runFindings), runFindings })
+    (found) => ({ ...head, ...found ?? empty, runFindings })
   )
 }
 
@@ -211,6 +207,6 @@ export const checkService = Effect.fnUntraced(function*(
     return { ...checked, ...failover, ...isFailoverDisabled(flow) && { isFailoverDisabled: true as const } }
   })
   const flows = yield* shareClusters(Effect.forEach(all, checkOne, { concurrency: 8 }))
-  const ok = flows.some((flow) => flow.enabled) && flows.every((flow) => flow.problems.length === 0)
+  const ok = flows.some((flow) => flow.enabled) && flows.every((flow) => listStopping(flow.runFindings).length === 0)
   return { ok, clusters, flows }
 }, inStep("checking what run would do"))

@@ -54,6 +54,7 @@ import { movesAnything } from "../../checks/failover/snapshot.ts"
 import { makeRunner } from "../runner.ts"
 import { keepReads } from "../session/keptReads.ts"
 import { collectFindings, summarizeFailure, summarizePromotion } from "./summary.ts"
+import { listStopping } from "../../flow/findings/verdict.ts"
 
 /** Flows that are promoted at the same time. */
 const CONCURRENCY = 4
@@ -89,7 +90,8 @@ const promoteFlows = Effect.fnUntraced(
       ...yield* Effect.forEach(all, ({ outcome, run }) => summarize(run, outcome)),
       ...failures.map(({ error, flow }) => summarizeFailure(flow, error))
     ]
-    const report: PromoteReport = { ok: flows.every(({ problems }) => problems.length === 0), force, dryRun, flows }
+    const ok = flows.every(({ findingDetails }) => listStopping(findingDetails).length === 0)
+    const report: PromoteReport = { ok, force, dryRun, flows }
     return report
   },
   Effect.scoped

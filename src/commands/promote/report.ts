@@ -2,7 +2,7 @@
 import type { GroupKind } from "../../kafka/admin/groupOffsets.ts"
 import type { RecoveryPoint } from "../session/read/recoveryPoints.ts"
 import type { FindingCode } from "../../catalog/catalog.ts"
-import type { ReportedFindings } from "../../flow/findings/verdict.ts"
+import type { JudgedFinding } from "../../flow/findings/verdict.ts"
 import type { OffsetRow } from "../offsets.ts"
 import type { Selection } from "../selection.ts"
 import type { VerifiedFlow } from "../verify/report.ts"
@@ -40,7 +40,7 @@ export interface GroupMove {
   readonly earlier: ReadonlyArray<string>
 }
 
-export interface PromotedFlow extends ReportedFindings {
+export interface PromotedFlow {
   readonly name: string
   readonly source: string
   readonly target: string
@@ -72,8 +72,6 @@ export interface PromotedFlow extends ReportedFindings {
   readonly promoted: boolean
   /** The topics that were promoted before this command. Their groups are not moved again. */
   readonly alreadyPromoted: ReadonlyArray<string>
-  /** The values of --allow that the command needed, given or not. */
-  readonly findings: ReadonlyArray<string>
   /** The transactional ids whose open transaction was ended, or would be in a dry run. */
   readonly endedTransactions: ReadonlyArray<string>
   /** What the operator has to do before the clients start on the target. */
@@ -82,6 +80,7 @@ export interface PromotedFlow extends ReportedFindings {
   readonly partitions: ReadonlyArray<RecoveryPoint>
   /** --force only. Null if the service has never stored its findings. */
   readonly lastReport: ServiceReport | null
+  readonly findingDetails: ReadonlyArray<JudgedFinding>
 }
 
 export interface PromoteReport {

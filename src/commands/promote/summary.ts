@@ -14,7 +14,7 @@ import { type FailoverSnapshot, listScopeTopics, type TopicSnapshot } from "../.
 import { isPromoted, toNames } from "../../checks/failover/topicInventory.ts"
 import { CATALOG, isTransient } from "../../catalog/catalog.ts"
 import { aboutFlow, type Finding, makeFinding } from "../../flow/findings/finding.ts"
-import { reportFindings } from "../../flow/findings/verdict.ts"
+import { judgeFindings } from "../../flow/findings/verdict.ts"
 import { identifyFinding } from "../../checks/failover/readiness/verdict.ts"
 import { addReplacements } from "../../integrity/replay/replaceCopy.ts"
 import { toRow } from "../../sync/groups/offsetRow.ts"
@@ -86,7 +86,6 @@ const NOTHING = {
   paused: false,
   promoted: false,
   alreadyPromoted: [],
-  findings: [],
   endedTransactions: [],
   checklist: [],
   partitions: [],
@@ -99,25 +98,19 @@ export const summarizeFailure = (flow: ResolvedFlow, error: Error): PromotedFlow
   source: flow.source,
   target: flow.target,
   ...NOTHING,
-  ...reportFindings({ isStrict: false, allowed: [] }, toFailures(flow, error))
+  findingDetails: judgeFindings({ isStrict: false, allowed: [] }, toFailures(flow, error))
 })
 
 const summarizeFindings = (promotion: Promotion, outcome: PromotionOutcome) => {
-  const { findingDetails, problems, warnings } = reportFindings(
+  const current = judgeFindings(
     policyOf(promotion),
     addReplacements(outcome.replacements ?? new Map(), collectFindings(promotion, outcome))
   )
-  const earlier = reportFindings(
+  const earlier = judgeFindings(
     { isStrict: false, allowed: [], isForced: true },
-    omitOutdatedRereads(listEarlierFindings(promotion.atStart), findingDetails)
+    omitOutdatedRereads(listEarlierFindings(promotion.atStart), current)
   )
-  const accepting = findingDetails.filter(({ allow, outcome: result }) => allow !== null && result !== "reported")
-  return {
-    problems,
-    warnings: [...warnings, ...earlier.warnings],
-    findingDetails: [...findingDetails, ...earlier.findingDetails],
-    findings: [...new Set(accepting.map(({ code }) => code))]
-  }
+  return [...current, ...earlier]
 }
 
 /** A group that moves alone may read any topic of the flow. */
@@ -197,7 +190,7 @@ export const summarizePromotion = (promotion: Promotion, outcome: PromotionOutco
     ...summarizeGroups(outcome.snapshot),
     ...summarizeMoves(promotion),
     ...summarizeTopics(promotion, outcome.topics),
-    ...summarizeFindings(promotion, outcome)
+    findingDetails: summarizeFindings(promotion, outcome)
   }
   const listed = outcome.snapshot?.groups.isKnown === true ? outcome.snapshot.groups.value.groups : []
   const streams = new Set(listed.filter(({ protocolType }) => protocolType === "streams").map(({ id }) => id))

@@ -7,7 +7,7 @@ import { findReplay } from "../../flow/state/replays.ts"
 import { CommandError } from "../../flow/commands/sender.ts"
 import { findActiveProducers, QUIET_PERIOD, readSourceEnds } from "../../checks/failover/sourceEnds.ts"
 import { countStranded, findCompacted } from "../../checks/failover/stranded.ts"
-import { aboutFlow, aboutTopic, type Finding, makeFinding } from "../../flow/findings/finding.ts"
+import { aboutFlow, aboutTopic, type Finding, makeFinding, describeFinding } from "../../flow/findings/finding.ts"
 import { observe } from "../../flow/findings/observed.ts"
 import { partitionName } from "../../kafka/wire/partitionName.ts"
 import { listSourcePartitions } from "../../topics/selectTopics.ts"
@@ -28,6 +28,7 @@ import { readDirections } from "../session/read/openings.ts"
 import { readUnshared } from "../session/read/unsharedRecords.ts"
 import { readHistory } from "../../flow/state/topicHistory.ts"
 import { toSteps } from "../../flow/findings/remedy.ts"
+import { listStopping } from "../../flow/findings/verdict.ts"
 
 // Runs `check` for the direction that will open, so that a missing ACL is found before the other one closes.
 
@@ -45,9 +46,10 @@ const isRequired = (
 /** Pure. */
 export const judgeOppositeFlow = (
   file: string,
-  { name, problems, rights }: Pick<CheckedFlow, "name" | "problems" | "rights">,
+  { name, rights, runFindings }: Pick<CheckedFlow, "name" | "rights" | "runFindings">,
   topics: ReadonlyArray<string>
 ): ReadonlyArray<Finding> => {
+  const problems = listStopping(runFindings).map(describeFinding)
   const remedies = [{
     text: "To list the grants that it needs",
     command: makeCommand("check", file, { "print-acls": true })

@@ -1,5 +1,5 @@
 /** The request and the result of `onceover reverse`. The result is the JSON document of --json. */
-import type { ReportedFindings } from "../../flow/findings/verdict.ts"
+import type { JudgedFinding } from "../../flow/findings/verdict.ts"
 import type { TopicPartition } from "../../kafka/wire/partitionName.ts"
 import type { Selection } from "../selection.ts"
 
@@ -20,7 +20,7 @@ export interface StrandedPartition extends TopicPartition {
 }
 
 /** The direction that the command opens. */
-export interface ReversedFlow extends ReportedFindings {
+export interface ReversedFlow {
   readonly name: string
   readonly source: string
   readonly target: string
@@ -34,6 +34,7 @@ export interface ReversedFlow extends ReportedFindings {
   readonly stranded: ReadonlyArray<StrandedPartition>
   /** The running processes that have confirmed the change. */
   readonly processes: ReadonlyArray<string>
+  readonly findingDetails: ReadonlyArray<JudgedFinding>
 }
 
 export interface ReverseReport extends Pick<ReverseRequest, "dryRun" | "stranded"> {

@@ -11,7 +11,7 @@ import { oppositeOf, whyIrreversible } from "../../config/reverseFlow.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
 import { formatCommand, toOptionWords } from "../../flow/findings/commandText.ts"
 import type { Finding } from "../../flow/findings/finding.ts"
-import { reportFindings } from "../../flow/findings/verdict.ts"
+import { judgeFindings } from "../../flow/findings/verdict.ts"
 import { listTopics } from "../../util/plural.ts"
 import { beginRun } from "../commandRun.ts"
 import { showProgress } from "../progress.ts"
@@ -225,7 +225,7 @@ const toReversedFlow = ({ outcome, run }: StagedReversal): ReversedFlow => {
     repeated,
     stranded,
     processes,
-    ...reportFindings(policyOf(run), collectFindings(run, outcome))
+    findingDetails: judgeFindings(policyOf(run), collectFindings(run, outcome))
   }
 }
 

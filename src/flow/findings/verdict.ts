@@ -100,22 +100,5 @@ export const judgeForRun = (findings: ReadonlyArray<Finding>, isBeforeStart = tr
     allow: null
   }))
 
-/** The fields of a `--json` report that hold its findings. */
-export interface ReportedFindings {
-  /** Why the command stopped, each with its remedy. Empty on success. */
-  readonly problems: ReadonlyArray<string>
-  /** The findings that did not stop it. */
-  readonly warnings: ReadonlyArray<string>
-  /** Both, as data. */
-  readonly findingDetails: ReadonlyArray<JudgedFinding>
-}
-
-export const describeByOutcome = (judged: ReadonlyArray<JudgedFinding>): Omit<ReportedFindings, "findingDetails"> => ({
-  problems: judged.filter(({ outcome }) => outcome === "stops").map((one) => describeJudged(one, "own")),
-  warnings: judged.filter(({ outcome }) => outcome !== "stops").map((one) => describeJudged(one, "own"))
-})
-
-export const reportFindings = (policy: FindingPolicy, findings: ReadonlyArray<Finding>): ReportedFindings => {
-  const judged = judgeFindings(policy, findings)
-  return { ...describeByOutcome(judged), findingDetails: judged }
-}
+export const listStopping = (findings: ReadonlyArray<JudgedFinding>): ReadonlyArray<JudgedFinding> =>
+  findings.filter(({ outcome }) => outcome === "stops")

@@ -157,7 +157,10 @@ export const sampleFlows = (handles: ReadonlyArray<ReportedFlow>, wallMs: number
     return { ...own, recordsPerSecond: sum([...state.partitions.values()].map((at) => state.measureRate(at, wallMs))) }
   })
 
-export const describeFlow = ({ metrics, state }: ReportedFlow, wallMs: number): Omit<StatusInput["flows"][number], "contacts" | "summary"> => {
+export const describeFlow = (
+  { metrics, state }: ReportedFlow,
+  wallMs: number
+): Omit<StatusInput["flows"][number], "contacts" | "summary"> => {
   const known = state.guarantee.effective !== "unknown"
   const partitions = listPartitions(state, wallMs)
   const described = describeState(state)

@@ -181,8 +181,8 @@ const listAdvice = (
 ): ReadonlyArray<AdviceStatus> => {
   const { code, subject } = first.problem
   const ofKind = all.filter(({ kind, problem }) =>
-      kind === first.kind && problem.code === code && problem.subject?.kind === subject?.kind
-    )
+    kind === first.kind && problem.code === code && problem.subject?.kind === subject?.kind
+  )
   const [own, ...others] = ofKind.map(({ problem }) => toFinding(flow, problem))
   if (first.advice === null || own === undefined || others.length === 0) {
     return all.flatMap(({ advice }) => advice ?? [])

@@ -86,7 +86,7 @@ const runRunbookCommand = Effect.fnUntraced(
     if (!args.includes("--allow") && areOnlyIdleGroupsAhead(site, flows)) {
       return yield* runRunbookCommand(site, [...args, "--allow", "group-ahead"])
     }
-    const detail = flows.flatMap(({ problems = [] }) => problems).join("; ") || out
+    const detail = listStops(flows).map(({ message }) => message).join("; ") || out
     if (args[0] === "reverse" && isRetentionHeld(site, flows)) return []
     if (site.isOrdinary) site.fail({ invariant: 5, rule: `${args[0]} failed among neighbors`, detail })
     return []

@@ -134,7 +134,8 @@ const runKafkaTool = (tool: string, args: ReadonlyArray<string>) => {
 }
 
 /** Takes the one step that the screen has for an intended cause. Returns what kind of action that was. */
-const followRemedy = async ({ remedies, text: all }: FailoverStatus["findings"][number], screen: string) => {
+const followRemedy = async ({ remedies, remedyLines }: FailoverStatus["findings"][number], screen: string) => {
+  const all = remedyLines.map(({ text }) => text).join("\n")
   const index = remedies.findIndex(({ text }) => text.startsWith("If this was intended"))
   const { command: [program, ...args] = [], text } = remedies[index] ?? assert.fail(`no step in: ${all}`)
   assert.isNotTrue(remedies[index + 1]?.continues, all)

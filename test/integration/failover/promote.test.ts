@@ -119,7 +119,7 @@ describe.concurrent("promote", () => {
 
     const [sent] = await Promise.all([feed.stop(), member.leave()])
     const promoted = await promote(oneWay)
-    assert.deepInclude(promoted, { paused: true, drained: false, warnings: [] })
+    assert.deepInclude(promoted, { paused: true, drained: false, findingDetails: [] })
     assert.lengthOf(promoted.groups, GROUPS)
     const { comparison, source } = await judge(east, west, [topic])
     assertOrdered(comparison, sent)

@@ -5,7 +5,7 @@
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
 import { afterAll, assert, beforeAll, it } from "vitest"
-import type { JudgedFinding, ReportedFindings } from "../../../src/flow/findings/verdict.ts"
+import type { JudgedFinding } from "../../../src/flow/findings/verdict.ts"
 import {
   alterTopic,
   createTopic,
@@ -89,10 +89,12 @@ const operate = async (line: string, ...stopsFor: ReadonlyArray<string>): Promis
   const [command = "", ...options] = line.split(" ")
   const { code, err, out } = await runCli([command, service.configFile, ...options, "--json"], { timeoutMs: 180_000 })
   assert.include(out, "findingDetails", `${line}\n${out}${err}`)
-  const { flows } = JSON.parse(out) as { readonly flows: ReadonlyArray<ReportedFindings> }
+  const { flows } = JSON.parse(out) as {
+    readonly flows: ReadonlyArray<{ readonly findingDetails: ReadonlyArray<JudgedFinding> }>
+  }
   const findings = flows.flatMap(({ findingDetails }) => findingDetails)
   const stops = findings.filter(({ outcome }) => outcome === "stops").map((one) => `${one.code} ${one.subject.name}`)
-  const messages = [line, ...flows.flatMap(({ problems, warnings }) => [...problems, ...warnings])].join("\n")
+  const messages = [line, ...findings.map(({ message }) => message)].join("\n")
   assert.sameMembers(stops, [...stopsFor], messages)
   assert.strictEqual(code, Math.sign(stopsFor.length), messages)
   return findings

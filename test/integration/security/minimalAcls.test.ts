@@ -9,7 +9,6 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { afterAll, assert, beforeAll, describe, it } from "vitest"
 import type { ResolvedConfig } from "../../../src/config/types.ts"
-import { checkService } from "../../../src/commands/check/check.ts"
 import { fetchStartedOffsets } from "../../../src/kafka/admin/groupOffsets.ts"
 import { alterGroupOffsets } from "../../../src/kafka/admin/groups.ts"
 import { describeMissingAcl } from "../../../src/sync/acls/missingAcls.ts"
@@ -29,6 +28,7 @@ import { unique } from "../../kit/names.ts"
 import { type Config, type Onceover, parseLogs, startOnceover } from "../../kit/onceover.ts"
 import { until } from "../../kit/until.ts"
 import { listReasons } from "../../kit/taskReasons.ts"
+import { checkService } from "../../kit/reports.ts"
 
 interface Flow {
   /** Of the flow and of its topic. */

@@ -12,6 +12,7 @@ import type { Config } from "../../kit/onceover.ts"
 import { versions } from "../../kit/paths.ts"
 import { configureUser, login } from "../../kit/scram.ts"
 import { onceover, startSecuredPair } from "./securedPair.ts"
+import { addLines } from "../../kit/reports.ts"
 
 let pair: Awaited<ReturnType<typeof startSecuredPair>>
 beforeAll(async () => {
@@ -56,7 +57,7 @@ const assertRefused = async (file: string, name: string, reason: RegExp) => {
   assert.match(output, /kafka-acls\.sh .*--add/)
   assert.isFalse((await listTopics(pair.west)).has(`east.${name}`))
   const [checked] = (JSON.parse(await onceover(1, "check", file, "--json")) as CheckReport).flows
-  assert.match(checked!.problems.join(), reason)
+  assert.match(addLines(checked!).problems.join(), reason)
   return checked!.runFindings.filter(({ outcome }) => outcome === "stops")
     .flatMap(({ remedies }) => remedies.flatMap(({ command }) => command === undefined ? [] : [command]))
 }

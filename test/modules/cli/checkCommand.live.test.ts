@@ -17,9 +17,7 @@ const flow: CheckReport["flows"][number] = {
   topics: [],
   rights: [],
   changes: [],
-  runFindings: [],
-  problems: [],
-  warnings: []
+  runFindings: []
 }
 
 describe("onceover check", () => {

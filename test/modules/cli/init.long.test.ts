@@ -9,7 +9,6 @@ import { afterAll } from "vitest"
 import { parse, stringify } from "yaml"
 import { loadConfig } from "../../../src/config/load.ts"
 import { runService } from "../../../src/service/service.ts"
-import { checkService } from "../../../src/commands/check/check.ts"
 import { referToSchema } from "../../../src/commands/init/init.ts"
 import { decodeRecords } from "../../../src/kafka/wire/batch/records.ts"
 import { parseSasl } from "../../../src/kafka/wire/security/saslSettings.ts"
@@ -27,6 +26,7 @@ import { securedCluster } from "../../kit/securedCluster.ts"
 import { itVirtual } from "../../kit/virtualTime.ts"
 import { makeFlowWorld } from "../service/flowWorld.ts"
 import { ENV, runCommand } from "./runCommand.ts"
+import { checkService } from "../../kit/reports.ts"
 
 const root = mkdtempSync(join(tmpdir(), "onceover-init-"))
 afterAll(() => rmSync(root, { recursive: true }))

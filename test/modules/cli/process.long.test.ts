@@ -303,9 +303,7 @@ describe("check", () => {
         topics: [],
         rights: [],
         changes: [],
-        runFindings: [],
-        problems: [],
-        warnings: []
+        runFindings: []
       }]
     })
   })

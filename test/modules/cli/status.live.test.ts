@@ -8,7 +8,15 @@ import { fetchStatus, renderFrame, renderStatus, StatusError, watchStatus } from
 import { serveHttp } from "../../../src/metrics/http.ts"
 import type { StatusInput } from "../../../src/metrics/status.ts"
 import { runCli, startCli } from "../../kit/cli.ts"
-import { addSummaries, flow, MIGRATING, NO_HISTORY, NOTHING, partition, type Status } from "../../kit/statusDocuments.ts"
+import {
+  addSummaries,
+  flow,
+  MIGRATING,
+  NO_HISTORY,
+  NOTHING,
+  partition,
+  type Status
+} from "../../kit/statusDocuments.ts"
 import { runCommand } from "./runCommand.ts"
 
 const totals = {

@@ -4,14 +4,14 @@ import { Effect, Fiber, Logger } from "effect"
 import { alterGroupOffsets } from "../../../src/kafka/admin/groups.ts"
 import { renderPromote } from "../../../src/cli/promoteCommand.ts"
 import { offsetsOf } from "../../../src/commands/offsets.ts"
-import { promoteService } from "../../../src/commands/promote/promote.ts"
-import type { PromotedFlow, PromoteRequest } from "../../../src/commands/promote/report.ts"
+import type { PromoteRequest } from "../../../src/commands/promote/report.ts"
 import { listOffsets } from "../../../src/kafka/wire/messages/listOffsets.ts"
 import type { Plain } from "../../kit/configFile.ts"
 import type { Embedded } from "../../kit/embedded/embedded.ts"
 import { type FlowWorld, makeFlowWorld, valuesOf } from "../service/flowWorld.ts"
 import { hasRead, onSource, onTarget } from "../service/worldGroups.ts"
 import { itVirtual } from "../../kit/virtualTime.ts"
+import { promoteService } from "../../kit/reports.ts"
 
 /** Without group sync, only the command under test moves a group. */
 const FLOW = { "group.protocol": "consumer", "sync.group.offsets.enabled": false }
@@ -21,7 +21,7 @@ const promote = (world: FlowWorld, request: Partial<PromoteRequest> = {}, onStep
     const whole = { flow: null, topics: null, force: false, dryRun: false, ...request }
     const report = yield* promoteService(yield* world.config({}), whole, onStep)
     assert.lengthOf(report.flows, 1)
-    return { ...report.flows[0] as PromotedFlow, ok: report.ok, text: renderPromote(report) }
+    return { ...report.flows[0]!, ok: report.ok, text: renderPromote(report) }
   }).pipe(Effect.provide(Logger.layer([])))
 
 /** A stopped flow that has mirrored a, b and c of "orders". Group "app" has read a. */

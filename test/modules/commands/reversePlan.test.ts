@@ -132,7 +132,7 @@ describe("a missing ACL of the opposite direction", () => {
       resource,
       names: [name]
     }]
-    const findings = judgeOppositeFlow("/onceover.yaml", { name: "back", problems: [], rights }, ["orders"])
+    const findings = judgeOppositeFlow("/onceover.yaml", { name: "back", rights, runFindings: [] }, ["orders"])
     assert.deepStrictEqual(summarize(findings), [`${code} back`])
   })
 })

@@ -1,12 +1,12 @@
 /** Clusters that share an id, and brokers that advertise a wrong address. Every address is a port that the test listens on. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { checkService } from "../../../src/commands/check/check.ts"
 import { connectFlow } from "../../../src/flow/connect.ts"
 import { namingOf } from "../../../src/topics/naming.ts"
 import { load, type Plain } from "../../kit/configFile.ts"
 import { makeEmbedded } from "../../kit/embedded/embedded.ts"
 import { serve } from "../../kit/embedded/server.ts"
+import { checkService } from "../../kit/reports.ts"
 
 const IDENTITY = { "replication.policy": "identity" }
 

@@ -4,11 +4,11 @@ import { type Embedded, makeEmbedded } from "../../kit/embedded/embedded.ts"
 import { runningBrokers } from "../../kit/embedded/model/state.ts"
 import { serve } from "../../kit/embedded/server.ts"
 import type { ResolvedConfig } from "../../../src/config/types.ts"
-import { type CheckReport, checkService } from "../../../src/commands/check/check.ts"
 import { runService } from "../../../src/service/service.ts"
 import { decodeRecords } from "../../../src/kafka/wire/batch/records.ts"
 import { load, type Plain } from "../../kit/configFile.ts"
 import { waitUntil } from "../../kit/until.ts"
+import { checkService } from "../../kit/reports.ts"
 
 export interface FlowWorld {
   readonly east: Embedded
@@ -25,7 +25,7 @@ export interface FlowWorld {
     options?: { readonly untilCaughtUp?: boolean; readonly others?: ReadonlyArray<Plain> }
   ) => Effect.Effect<void, never, Scope.Scope>
   /** The result of `check` for the flow with these settings. */
-  readonly check: (flow: Plain) => Effect.Effect<CheckReport>
+  readonly check: (flow: Plain) => Effect.Effect<Effect.Success<ReturnType<typeof checkService>>>
   readonly append: (topic: string, partition: number, ...values: ReadonlyArray<string>) => void
   /** The values in a target topic, sorted, including uncommitted ones. */
   readonly values: (topic: string) => ReadonlyArray<string>

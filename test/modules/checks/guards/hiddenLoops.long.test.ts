@@ -1,12 +1,12 @@
 /** Set-ups in which the provenance header would let records loop, or drop the wrong ones. */
 import { assert } from "@effect/vitest"
 import { Effect } from "effect"
-import { checkService } from "../../../../src/commands/check/check.ts"
 import { makeEmbedded } from "../../../kit/embedded/embedded.ts"
 import { serve } from "../../../kit/embedded/server.ts"
 import { makeFlowWorld } from "../../service/flowWorld.ts"
 import { removeTopic } from "../../service/removeTopic.ts"
 import { itVirtual } from "../../../kit/virtualTime.ts"
+import { checkService } from "../../../kit/reports.ts"
 
 const LEFT_OUT = /^Warn .*leaves out records of orders.*probably recreated/s
 const ONCE = { untilCaughtUp: true }

@@ -49,7 +49,10 @@ describe("weak topics", () => {
         assert.isTrue(east.state.topics.has("west.new"))
         assert.deepStrictEqual(weak(logged), warnings)
         const shown = (yield* service.status).flows[0]!.control.flatMap(({ reasonDetails }) => reasonDetails)
-        assert.includeDeepMembers(shown, checked.runFindings.filter(({ code }) => code === "weak-durability").map(toAdviceStatus))
+        assert.includeDeepMembers(
+          shown,
+          checked.runFindings.filter(({ code }) => code === "weak-durability").map(toAdviceStatus)
+        )
       })
   )
 

@@ -1,7 +1,6 @@
 /** `promote` names what it would leave behind, and each printed remedy ends its finding. */
 import { assert, describe } from "@effect/vitest"
 import { Effect } from "effect"
-import { promoteService } from "../../../../src/commands/promote/promote.ts"
 import { listOffsets } from "../../../../src/kafka/wire/messages/listOffsets.ts"
 import { offsetFetch } from "../../../../src/kafka/wire/messages/offsetFetch.ts"
 import { produce } from "../../../../src/kafka/wire/messages/produce.ts"
@@ -14,6 +13,7 @@ import { assertNotStopped, assertStoppedBy, runLine, runRemedy } from "./command
 import { makeLifecycleWorld } from "./world.ts"
 import { itVirtual } from "../../../kit/virtualTime.ts"
 import { nowMs } from "../../../../src/kafka/wire/retry.ts"
+import { promoteService } from "../../../kit/reports.ts"
 
 const RESET = { kind: "loseRequest", then: "close" } as const
 

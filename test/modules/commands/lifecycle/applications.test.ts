@@ -21,7 +21,7 @@ describe("promote", () => {
         groupOf(world.east.state, "__idle")
         yield* world.catchUp
         const refused = yield* world.promote()
-        assert.deepInclude(refused.flows[0], { promoted: false, findings: ["groups-left-behind"] })
+        assert.deepInclude(refused.flows[0], { promoted: false })
         assert.match(
           refused.text,
           /problem: \[groups-left-behind\] the default of groups.exclude leaves group __audit behind\. /

@@ -5,8 +5,7 @@ import { parseCommandLine } from "../../../../src/cli/commandLine.ts"
 import { renderPromote } from "../../../../src/cli/promoteCommand.ts"
 import { offsetsOf } from "../../../../src/commands/offsets.ts"
 import { operateLine } from "../operate.ts"
-import { promoteService } from "../../../../src/commands/promote/promote.ts"
-import { reverseService } from "../../../../src/commands/reverse/reverse.ts"
+import { promoteService, reverseService } from "../../../kit/reports.ts"
 
 const promote = (config, request) =>
   Effect.map(promoteService(config, request), (report) => ({ ...report, text: renderPromote(report) }))

@@ -6,7 +6,7 @@ import { listFindings } from "../../../../src/checks/failover/assess.ts"
 import { WHOLE_FLOW } from "../../../../src/checks/failover/scope.ts"
 import { readSnapshot } from "../../../../src/checks/failover/snapshot.ts"
 import type { Finding } from "../../../../src/flow/findings/finding.ts"
-import type { ReportedFindings } from "../../../../src/flow/findings/verdict.ts"
+import type { JudgedFinding } from "../../../../src/flow/findings/verdict.ts"
 import { openReader } from "../../../../src/commands/session/openReader.ts"
 import { incrementalAlterConfigs } from "../../../../src/kafka/wire/messages/incrementalAlterConfigs.ts"
 import { TOPIC_AUTHORIZATION_FAILED } from "../../../../src/kafka/wire/protocol/errorCodes.ts"
@@ -26,7 +26,7 @@ const [APPLY, REVERT] = [0, 1]
 /** A change that would delete records has the safe remedy first. */
 const [KEEP, SHORTEN] = [0, 1]
 
-type Report = { readonly flows: ReadonlyArray<ReportedFindings> }
+type Report = { readonly flows: ReadonlyArray<{ readonly findingDetails: ReadonlyArray<JudgedFinding> }> }
 
 const configsOf = (cluster: Embedded) => Object.fromEntries(cluster.state.settings.get("topic:orders") ?? [])
 const findingsOf = ({ flows }: Report) => flows.flatMap(({ findingDetails }) => findingDetails)

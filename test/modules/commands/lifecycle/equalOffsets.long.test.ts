@@ -5,7 +5,6 @@ import { alterGroupOffsets } from "../../../../src/kafka/admin/groups.ts"
 import { offsetsOf } from "../../../../src/commands/offsets.ts"
 import { replayTopic } from "../../../../src/commands/operate/replay.ts"
 import { skipRecord } from "../../../../src/commands/operate/skip.ts"
-import { reverseService } from "../../../../src/commands/reverse/reverse.ts"
 import { verifyService } from "../../../../src/commands/verify/verify.ts"
 import { deleteRecords } from "../../../../src/kafka/wire/messages/deleteRecords.ts"
 import { readLog } from "../../integrity/equal/equalWorld.ts"
@@ -13,6 +12,7 @@ import { removeTopic } from "../../service/removeTopic.ts"
 import { hasRead, onTarget } from "../../service/worldGroups.ts"
 import { makeLifecycleWorld } from "./world.ts"
 import { itVirtual } from "../../../kit/virtualTime.ts"
+import { reverseService } from "../../../kit/reports.ts"
 
 /** "orders" has b and c at offsets 1 and 2. */
 const makeWorld = Effect.fnUntraced(function*() {

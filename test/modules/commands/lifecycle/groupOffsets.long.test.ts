@@ -7,10 +7,10 @@ import { parseCommandLine } from "../../../../src/cli/commandLine.ts"
 import type { ResolvedConfig } from "../../../../src/config/types.ts"
 import { offsetsOf } from "../../../../src/commands/offsets.ts"
 import { operate } from "../operate.ts"
-import { reverseService } from "../../../../src/commands/reverse/reverse.ts"
 import { hasRead, onSource, onTarget } from "../../service/worldGroups.ts"
 import { makeLifecycleWorld } from "./world.ts"
 import { itVirtual } from "../../../kit/virtualTime.ts"
+import { reverseService } from "../../../kit/reports.ts"
 
 const STRICT = { "failover.strict": true, "group.protocol": "consumer" }
 

@@ -119,9 +119,11 @@ describe("promote", () => {
       yield* world.catchUp
       world.west.append("east.clicks", 0, [{ value: "foreign" }])
       const refused = yield* world.promote()
-      assert.deepStrictEqual(refused.flows.map(({ findings, paused }) => [findings, paused]), [[[], false], [[
-        "differences"
-      ], false]])
+      assert.deepStrictEqual(refused.flows.map(({ paused, problems }) => [problems.length, paused]), [[0, false], [
+        1,
+        false
+      ]])
+      assert.include(refused.flows[1]!.problems[0], "--allow differences")
       assert.isNull(onTarget(world, "app", "orders"))
       assert.notInclude(refused.text, "--force")
       assert.isTrue((yield* world.promote({ allow: ["differences"] })).ok)

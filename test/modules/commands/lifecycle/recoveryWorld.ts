@@ -19,6 +19,7 @@ import { type EmbeddedOptions, makeEmbedded } from "../../../kit/embedded/embedd
 import { offsetKey } from "../../../kit/embedded/model/groupOffsets.ts"
 import { deleteTopic, growTopic } from "../../../kit/embedded/model/topics.ts"
 import { makeWorkFolder } from "../../../kit/paths.ts"
+import { addLines } from "../../../kit/reports.ts"
 
 const pipeline = await Effect.runPromise(loadPipeline)
 
@@ -73,7 +74,7 @@ export const runProgram = Effect.fnUntraced(function*(words: ReadonlyArray<strin
     setShutdownTimeout: () => {}
   })
   const json = JSON.parse(printed.out || "{}")
-  const flows = json.flows ?? []
+  const flows = json.flows?.map(addLines) ?? []
   const findings: ReadonlyArray<JudgedFinding> = flows.flatMap((flow) => flow.findingDetails ?? [])
   const summary = [words.join(" "), ...findings.map((one) => `${one.outcome} ${one.code}: ${one.message}`), printed.err]
     .join("\n")

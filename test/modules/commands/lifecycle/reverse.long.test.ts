@@ -4,8 +4,6 @@ import { Effect, Logger } from "effect"
 import { alterGroupOffsets } from "../../../../src/kafka/admin/groups.ts"
 import { renderReverse } from "../../../../src/cli/reverseCommand.ts"
 import { operate } from "../operate.ts"
-import { promoteService } from "../../../../src/commands/promote/promote.ts"
-import { reverseService } from "../../../../src/commands/reverse/reverse.ts"
 import { verifyService } from "../../../../src/commands/verify/verify.ts"
 import { decodeRecords } from "../../../../src/kafka/wire/batch/records.ts"
 import type { Plain } from "../../../kit/configFile.ts"
@@ -13,6 +11,7 @@ import type { Embedded } from "../../../kit/embedded/embedded.ts"
 import { offsetKey } from "../../../kit/embedded/model/groupOffsets.ts"
 import { makeLifecycleWorld } from "./world.ts"
 import { itVirtual } from "../../../kit/virtualTime.ts"
+import { promoteService, reverseService } from "../../../kit/reports.ts"
 
 const recordsOf = (cluster: Embedded) =>
   cluster.log("orders", 0).batches.filter(({ view }) => !view.isControl).flatMap(({ view }) => decodeRecords(view))

@@ -4,8 +4,6 @@ import { Effect, Logger } from "effect"
 import { fileURLToPath } from "node:url"
 import { renderCheck } from "../../../../src/cli/checkCommand.ts"
 import { planGrants } from "../../../../src/commands/check/printAcls.ts"
-import { promoteService } from "../../../../src/commands/promote/promote.ts"
-import type { PromotedFlow } from "../../../../src/commands/promote/report.ts"
 import { startService } from "../../../../src/service/service.ts"
 import { loopsBack } from "../../../../src/topics/topology.ts"
 import type { Plain } from "../../../kit/configFile.ts"
@@ -14,6 +12,7 @@ import { makeAccessWorld } from "../../sync/acls/accessWorld.ts"
 import { hasRead, onTarget } from "../../service/worldGroups.ts"
 import { removeTopic } from "../../service/removeTopic.ts"
 import { itVirtual } from "../../../kit/virtualTime.ts"
+import { promoteService } from "../../../kit/reports.ts"
 
 const route = (regex: string, replacement: string): Plain => ({
   transforms: "route",
@@ -45,7 +44,7 @@ const makeWorld = Effect.fnUntraced(function*(flow: Plain) {
 const promote = Effect.fnUntraced(function*(world: FlowWorld, force: boolean) {
   const report = yield* promoteService(yield* world.config({}), { flow: null, topics: null, force, dryRun: false })
   assert.isTrue(report.ok, report.flows[0]?.problems.join("\n"))
-  return report.flows[0] as PromotedFlow
+  return report.flows[0]!
 }, QUIET)
 
 const listTopics = ({ west }: FlowWorld) =>

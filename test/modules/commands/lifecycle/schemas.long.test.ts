@@ -1,11 +1,9 @@
 /** `reverse` for a flow that mirrors schemas, with two registry doubles. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Logger } from "effect"
-import { checkService } from "../../../../src/commands/check/check.ts"
-import { promoteService } from "../../../../src/commands/promote/promote.ts"
-import { reverseService } from "../../../../src/commands/reverse/reverse.ts"
 import { decodeRecords } from "../../../../src/kafka/wire/batch/records.ts"
 import { framed, makeWorld, schema } from "../../sync/schemas/world.ts"
+import { checkService, promoteService, reverseService } from "../../../kit/reports.ts"
 
 const ALL = { flow: null, topics: null, dryRun: false }
 const TRANSLATED = { "schemas.mode": "translate-ids" }

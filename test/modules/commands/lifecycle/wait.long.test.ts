@@ -1,12 +1,11 @@
 /** `promote --wait`, and what `promote` reuses of earlier comparisons. */
 import { assert, describe } from "@effect/vitest"
 import { Deferred, Effect, Fiber, Logger } from "effect"
-import { promoteService } from "../../../../src/commands/promote/promote.ts"
-import { reverseService } from "../../../../src/commands/reverse/reverse.ts"
 import { verifyService } from "../../../../src/commands/verify/verify.ts"
 import { valuesOf } from "../../service/flowWorld.ts"
 import { makeLifecycleWorld } from "./world.ts"
 import { itVirtual } from "../../../kit/virtualTime.ts"
+import { promoteService, reverseService } from "../../../kit/reports.ts"
 
 const SELECTION = { flow: null, topics: null }
 const WAIT = { ...SELECTION, force: false, dryRun: false, waitMs: 170_000 }

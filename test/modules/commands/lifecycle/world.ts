@@ -4,11 +4,11 @@ import { alterGroupOffsets } from "../../../../src/kafka/admin/groups.ts"
 import { renderPromote } from "../../../../src/cli/promoteCommand.ts"
 import { offsetsOf } from "../../../../src/commands/offsets.ts"
 import { setPaused } from "../../../../src/commands/operate/pause.ts"
-import { promoteService } from "../../../../src/commands/promote/promote.ts"
 import { decodeRecords } from "../../../../src/kafka/wire/batch/records.ts"
 import type { Plain } from "../../../kit/configFile.ts"
 import { makeFlowWorld } from "../../service/flowWorld.ts"
 import { hasRead, onTarget } from "../../service/worldGroups.ts"
+import { promoteService } from "../../../kit/reports.ts"
 
 /** "orders" has a, b and c, which group "app" has read. Nothing runs yet. */
 export const makeLifecycleWorld = (flow: Plain = {}, others: ReadonlyArray<Plain> = []) =>

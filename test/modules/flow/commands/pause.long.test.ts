@@ -30,7 +30,6 @@ describe.concurrent("pause and resume", () => {
         const { flows: [paused] } = yield* command(world, "pause", ["a"])
         assert.deepStrictEqual([paused?.pausedTopics, paused?.processes.length], [["a"], 1])
         assert.deepInclude((yield* service.status).flows[0], {
-          pausedTopics: ["a"],
           topics: [{ topic: "a", state: "paused" }, { topic: "b", state: "mirroring" }]
         })
         for (const topic of ["a", "b"]) world.append(topic, 0, "2")
@@ -40,7 +39,10 @@ describe.concurrent("pause and resume", () => {
         yield* command(world, "resume", ["a"])
         yield* mirrored(world, "a", 2)
         assert.deepStrictEqual([world.values("east.a"), world.values("east.b")], [["1", "2"], ["1", "2"]])
-        assert.deepStrictEqual((yield* service.status).flows[0]?.topics.filter(({ state }) => state !== "mirroring"), [])
+        assert.deepStrictEqual(
+          (yield* service.status).flows[0]?.topics.filter(({ state }) => state !== "mirroring"),
+          []
+        )
       }))
   }
 

@@ -1,6 +1,7 @@
 import { assert, it } from "vitest"
 import { aboutGroup, makeFinding } from "../../../../src/flow/findings/finding.ts"
-import { mustStop, reportFindings } from "../../../../src/flow/findings/verdict.ts"
+import { judgeFindings, mustStop } from "../../../../src/flow/findings/verdict.ts"
+import { addLines } from "../../../kit/reports.ts"
 
 const FINDINGS = [["not-fenced", "a"], ["group-hidden", "c"], ["unread-records", "d"], ["group-hidden", "b"], [
   "group-hidden",
@@ -16,7 +17,7 @@ it.each([
   "under %j, the problems are %j and the warnings %j: each once, the most severe first",
   (changes, stopping, others) => {
     const policy = { isStrict: false, allowed: [], ...changes }
-    const { problems, warnings } = reportFindings(policy, FINDINGS)
+    const { problems, warnings } = addLines({ findingDetails: judgeFindings(policy, FINDINGS) })
     assert.deepStrictEqual([problems, warnings].map((lines) => lines.map(([group]) => group).join("")), [
       stopping,
       others

@@ -7,8 +7,7 @@ import { describeFlow } from "../../../../src/flow/status/statusDocument.ts"
 const makeFlow = Effect.gen(function*() {
   const state = makeFlowState()
   const metrics = yield* makeFlowMetrics("flow", "consumer")
-  const statusAt = (wallMs: number) =>
-    describeFlow({ metrics, state }, wallMs)
+  const statusAt = (wallMs: number) => describeFlow({ metrics, state }, wallMs)
   return { metrics, state, statusAt }
 })
 

@@ -1,7 +1,6 @@
 /** `replay --dead-letters`, on in-memory clusters. The drill kills it and races it with `promote`. */
 import { assert, describe } from "@effect/vitest"
 import { Effect } from "effect"
-import { checkService } from "../../../../src/commands/check/check.ts"
 import { offsetsOf } from "../../../../src/commands/offsets.ts"
 import { isOperateOk, operate, renderOperate } from "../../commands/operate.ts"
 import { verifyService } from "../../../../src/commands/verify/verify.ts"
@@ -30,6 +29,7 @@ import {
 } from "./world.ts"
 import { itVirtual } from "../../../kit/virtualTime.ts"
 import { DeadLetterStartRecord } from "../../../../src/flow/state/knownEnds.ts"
+import { addLines, checkService } from "../../../kit/reports.ts"
 
 const failingOn = (...offsets: ReadonlyArray<number>) =>
   withLookup((record) =>
@@ -124,7 +124,7 @@ describe("replay --dead-letters", () => {
         assert.strictEqual(readValues(world).join(""), "0134678x259y")
         const report = yield* library.promote(config)
         assert.isTrue(report.ok, JSON.stringify(report))
-        assert.notMatch(report.flows.flatMap(({ warnings }) => warnings).join(), /dead-letter/)
+        assert.notMatch(report.flows.map(addLines).flatMap(({ warnings }) => warnings).join(), /dead-letter/)
       }).pipe(fixed)
   )
 

@@ -9,6 +9,7 @@ import { findUnmatchedMasks, WHILE_RUNNING } from "../../../../src/topics/unmatc
 import type { Plain } from "../../../kit/configFile.ts"
 import type { FlowWorld } from "../../service/flowWorld.ts"
 import { makeOrdersWorld, mirror, serveFlow, withLookup } from "./world.ts"
+import { addLines } from "../../../kit/reports.ts"
 
 const MASK = { transforms: "mask", "transforms.mask.type": "MaskJson", "transforms.mask.fields": "after.email" }
 const CHANGE = `{"before":null,"after":{"id":1,"email":"a"}}`
@@ -20,7 +21,9 @@ const repeat = (value: string, count: number): ReadonlyArray<string> => Array.fr
 const check = Effect.fnUntraced(function*(world: FlowWorld, flow: Plain = {}, sample?: number) {
   const { flows, ok } = yield* checkService(yield* world.config(flow), { sample })
   assert.isTrue(ok)
-  return flows.flatMap(({ warnings }) => warnings).filter((warning) => warning.includes("mask")).join("\n")
+  return flows.map(addLines).flatMap(({ warnings }) => warnings).filter((warning) => warning.includes("mask")).join(
+    "\n"
+  )
 })
 
 /** The mask matches in `orders`, and not in `wrapped`. */
@@ -97,7 +100,7 @@ describe.concurrent("a mask that matches nothing in one topic", () => {
       yield* mirror(world)
       assert.include(world.lines.join(), "masked nothing in east.wrapped")
       const report = yield* promote(yield* world.config({ "failover.strict": true }), { dryRun: true })
-      assert.notInclude(report.flows.flatMap(({ problems }) => problems).join(), "mask")
+      assert.notInclude(report.flows.map(addLines).flatMap(({ problems }) => problems).join(), "mask")
     }))
 })
 

@@ -85,7 +85,12 @@ export const SOURCE_DOWN: SummaryFacts = addFindings({
     state: "blocked",
     reason: "could not refresh the topics",
     secondsAtRisk: null,
-    control: ["acls", "groups"].map((task) => ({ task, state: "problem", reasonDetails: [{ message: "no response", remedyLines: [] }], at: null })),
+    control: ["acls", "groups"].map((task) => ({
+      task,
+      state: "problem",
+      reasonDetails: [{ message: "no response", remedyLines: [] }],
+      at: null
+    })),
     partitions: TOPICS.map((topic, n) =>
       partition(topic, 0, {
         position: null,

@@ -7,9 +7,9 @@ import { importMm2Offsets } from "../../../../src/sync/mirrormaker/importOffsets
 import { parseNextOffset, parseOffsetKey } from "../../../../src/sync/mirrormaker/storedOffsets.ts"
 import { alterShareGroupOffsets } from "../../../../src/kafka/wire/messages/alterShareGroupOffsets.ts"
 import { OFFSETS_PER_COMMIT } from "../../../../src/kafka/admin/chunkRequests.ts"
-import { checkService } from "../../../../src/commands/check/check.ts"
 import { makeFlowWorld } from "../../service/flowWorld.ts"
 import { itVirtual } from "../../../kit/virtualTime.ts"
+import { checkService } from "../../../kit/reports.ts"
 
 const GROUP_AUTHORIZATION_FAILED = 30
 const NON_EMPTY_GROUP = 68

@@ -2,13 +2,13 @@
 import { assert, describe } from "@effect/vitest"
 import { Effect, Logger } from "effect"
 import { importMm2Offsets } from "../../../../src/sync/mirrormaker/importOffsets.ts"
-import { checkService } from "../../../../src/commands/check/check.ts"
 import { offsetsOf } from "../../../../src/commands/offsets.ts"
 import { verifyService } from "../../../../src/commands/verify/verify.ts"
 import type { Plain } from "../../../kit/configFile.ts"
 import { makeFlowWorld } from "../../service/flowWorld.ts"
 import { removeTopic } from "../../service/removeTopic.ts"
 import { itVirtual } from "../../../kit/virtualTime.ts"
+import { checkService } from "../../../kit/reports.ts"
 
 const ONCE = { untilCaughtUp: true }
 const STORE = { source: "east", target: "west", offsetsTopic: "workers", workerGroup: "mm2", mayBeOnSource: true }

@@ -3,11 +3,10 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect, Logger } from "effect"
 import type { ResolvedConfig } from "../../../../src/config/types.ts"
 import { runService } from "../../../../src/service/service.ts"
-import { checkService } from "../../../../src/commands/check/check.ts"
-import { promoteService } from "../../../../src/commands/promote/promote.ts"
 import { errorReply } from "../../../kit/registry.ts"
 import { makeFlowWorld } from "../../service/flowWorld.ts"
 import { avro, referTo, twoRegistries } from "./registries.ts"
+import { checkService, promoteService } from "../../../kit/reports.ts"
 
 const quiet = Effect.provide(Logger.layer([]))
 

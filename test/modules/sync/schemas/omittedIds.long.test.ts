@@ -1,10 +1,10 @@
 /** Ids that a registry hides, or that one of its routes omits. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Logger } from "effect"
-import { promoteService } from "../../../../src/commands/promote/promote.ts"
 import { findHiddenId } from "../../../../src/sync/schemas/hiddenIds.ts"
 import { REGISTRY_KINDS } from "../../../kit/registryProfiles.ts"
 import { framed, long, makeWorld, schema } from "./world.ts"
+import { promoteService } from "../../../kit/reports.ts"
 
 const FLOW = { "group.protocol": "consumer" }
 const JOB = { untilCaughtUp: true }

@@ -4,11 +4,11 @@ import { Effect, Logger } from "effect"
 import { parseCommandLine } from "../../../../src/cli/commandLine.ts"
 import { replayDeadLetters } from "../../../../src/commands/library.ts"
 import { operateLine } from "../../commands/operate.ts"
-import { promoteService } from "../../../../src/commands/promote/promote.ts"
 import { at } from "../../../../src/kafka/wire/batch/recordBatch.ts"
 import type { Plain } from "../../../kit/configFile.ts"
 import { errorReply } from "../../../kit/registry.ts"
 import { framed, long, makeWorld, schema } from "./world.ts"
+import { promoteService } from "../../../kit/reports.ts"
 
 const MODES = [{ "group.protocol": "share" }, { "group.protocol": "consumer" }]
 const nameCase = (flow: Plain): string => JSON.stringify(flow).slice(0, 70)
