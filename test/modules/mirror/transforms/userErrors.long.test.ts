@@ -78,7 +78,10 @@ describe.concurrent("the message of a module's error", () => {
         world.append("orders", 0, CARD)
         yield* world.runAs({}, { untilCaughtUp: true })
         const { flows: [flow] } = yield* promote(yield* world.config(yield* writeModule(PARSING)), { dryRun: true })
-        assert.include(flow?.findingDetails.find(({ outcome }) => outcome === "stops")?.message, "cannot be compared: SyntaxError at own.mjs:2")
+        assert.include(
+          flow?.findingDetails.find(({ outcome }) => outcome === "stops")?.message,
+          "cannot be compared: SyntaxError at own.mjs:2"
+        )
         assert.notInclude(JSON.stringify(flow?.findingDetails), CARD)
         assert.include(flow?.verified?.partitions[0]?.notes.join(), CARD)
       })

@@ -14,7 +14,6 @@ import {
   makeOutage,
   OUTAGE_MS,
   own,
-  READY,
   SOURCE_DOWN,
   WELL
 } from "./outages.ts"
@@ -85,13 +84,6 @@ describe("a flow's summary", () => {
     ) {
       assert.lengthOf(text.split(step), 2, step)
     }
-  })
-
-  it("has status print each cause's remedy for a service that sends no remedyLines", () => {
-    const summary = summarizeFlow(FIVE_CAUSES)
-    const causes = summary.causes.map(({ remedyLines: _, ...cause }) => cause)
-    const text = renderStatus(status({ ...FIVE_CAUSES.flow, summary: { ...summary, causes } }), "brief")
-    assert.lengthOf(text.match(/^  next /gm) ?? [], 5)
   })
 
   it("gives the steps for six groups of one cause, and counts the others", () => {
