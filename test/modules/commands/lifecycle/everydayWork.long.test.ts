@@ -153,20 +153,21 @@ test("the target blocks the flow only if it is down for longer than a broker's r
   const world = yield* makeRecoveryWorld()
   const { east, until, west } = world
   const { status } = yield* world.start
-  const readState = () => Effect.runSync(status).flows[0].state
+  const readFlow = Effect.map(status, ({ flows }) => flows[0])
   yield* until(() => west.read("orders") === "abc")
   west.stopBroker(1)
   east.write("orders", "d")
-  const states = new Set()
+  const reasons = new Set()
   for (let tenths = 0; tenths < 100; tenths++) {
     if (tenths === 30) west.startBroker(1)
-    states.add(readState())
+    reasons.add((yield* readFlow).reason)
     yield* Effect.sleep(100)
   }
-  assert.deepStrictEqual([[...states], west.read("orders")], [["running"], "abcd"])
+  assert.deepStrictEqual([[...reasons], west.read("orders")], [[null], "abcd"])
   west.stopBroker(1)
   east.write("orders", "e")
-  yield* until(() => readState() === "blocked")
+  yield* Effect.sleep("8 seconds")
+  assert.strictEqual((yield* readFlow).state, "blocked")
 })
 
 test("a deleted group is a warning, which one printed step ends", function*() {
