@@ -138,7 +138,7 @@ layer(Chromium.layer)("the page", (it) => {
       const warning = {
         ...strayWrite("logs"),
         code: "copy-starts-earlier",
-        severity: "risk",
+        severity: "warning",
         outcome: "reported"
       } as const
       const { page } = yield* opened({ scheme: "light", size: DESKTOP }, toDocument(addFindings(WELL, warning)))

@@ -45,7 +45,12 @@ export const isStuck = ({ ahead, state }: AssessedOffset): boolean =>
 /** For a group that was started on the target without `promote --group`. Its members keep their offsets. */
 export const adviseOnUnannouncedMove = (file: string, { name, target }: ResolvedFlow, group: string): Remedy => ({
   text: `If its application has moved to "${target}", to record the move`,
-  command: makeCommand("promote", file, { flow: name, group, to: target, allow: ["group-ahead", "group-unverified", "group-not-movable"] })
+  command: makeCommand("promote", file, {
+    flow: name,
+    group,
+    to: target,
+    allow: ["group-ahead", "group-unverified", "group-not-movable"]
+  })
 })
 
 export const EXCLUDE_SECOND_INSTANCE: Remedy = {

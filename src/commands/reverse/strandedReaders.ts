@@ -5,7 +5,8 @@
  *
  * - On east, the old primary, a group may have read the stranded records before the failure (`listStrandedReaders`).
  * - On west, the new primary, `--stranded mirror` appends their copies at 150 and 151. A group that has stopped at 120 has read 22 of
- *   west's own records, and has yet to read those copies (`listStoppedReaders`).
+ *   west's own records, and has yet to read those copies (`listStoppedReaders`). After a failback it resumes at their originals, 98 and
+ *   99 on east, and so reads the 22 records again.
  */
 import { Effect } from "effect"
 import { between, size } from "../../util/offsetRanges.ts"

@@ -51,9 +51,9 @@ interface Skipped {
   failed: number
   /** The first failed records, up to the memory limit. */
   readonly failures: Array<{ readonly offset: number; readonly parts: RecordParts }>
-  /** The first transform failure that would block the flow instead of being skipped or dead-lettered. */
   /** The records that a transform fails on now, although they may have been mirrored. */
   uncompared: number
+  /** The first transform failure that would block the flow instead of being skipped or dead-lettered. */
   fatal: { readonly problem: string; readonly note: string } | null
   /** The offset of the last record that was read, passed on or not. */
   last: number

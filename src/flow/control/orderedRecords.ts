@@ -4,7 +4,7 @@
  * compaction would keep the loser.
  *
  * A version holds every record that any command has ordered, so older versions can be deleted. Its records override plain
- * ones with the same key, which commands also write because earlier releases read only those. Pure.
+ * ones with the same key, which are part of the stored format: commands write both, and earlier releases stored only those. Pure.
  */
 import { Schema } from "effect"
 import { type ControlRecord, type ControlRecords, defineKind, untilDeleted } from "./recordKind.ts"
