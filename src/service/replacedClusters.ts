@@ -48,7 +48,7 @@ const watchCluster = Effect.fnUntraced(function*(end: FlowEnd) {
   })
   // Only a request to the target can fail. That outage has its own report, and the next check tries again.
   const checks = repeatAfterRest(Effect.ignore(check), INTERVAL_MS)
-  return yield* Effect.ensuring(checks, Effect.sync(() => report([])))
+  return yield* Effect.ensuring(checks, Effect.sync(() => problems.withdraw(REPLACED_CLUSTER)))
 })
 
 /**

@@ -217,6 +217,7 @@ describe("one service for many shops", () => {
           }
         })
         yield* retireShop("shop2", 0)
+        assert.notInclude(log.join(), "lead to its cluster again")
         file.configure(reinstalled, { enabled: undefined })
         file.configure(["shop2-sales"], { "on.target.in.use": "continue" })
         assert.strictEqual(yield* reload, "started shop2-sales, shop2-prices")
