@@ -3,7 +3,7 @@
 #   scripts/kafka.sh topics --bootstrap-server HOST:PORT --list
 set -eu
 root=$(CDPATH='' cd -- "$(dirname -- "$0")/.." && pwd -P)
-tools="topics console-producer console-consumer console-share-consumer consumer-groups share-groups configs transactions"
+tools="topics console-producer console-consumer console-share-consumer consumer-groups share-groups configs transactions reassign-partitions"
 tool=${1:-}
 case $tool in
   topics) class=TopicCommand ;;
@@ -14,6 +14,7 @@ case $tool in
   share-groups) class=consumer.group.ShareGroupCommand ;;
   configs) class=ConfigCommand ;;
   transactions) class=TransactionsCommand ;;
+  reassign-partitions) class=reassign.ReassignPartitionsCommand ;;
   *)
     echo "scripts/kafka.sh TOOL ARGUMENTS: TOOL is one of $tools" >&2
     exit 2

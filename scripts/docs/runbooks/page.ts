@@ -6,13 +6,16 @@ const SHELL_BLOCK = /^ *```sh\n([^]*?)^ *```/gm
 const OUTPUT_BLOCK = /^<!-- output: ([\w-]+) -->\n\n```text\n[^]*?^```/gm
 const COLUMNS = 120
 
-/** Returns the page's onceover commands in their order, without comments. Kafka's own tools are left out. */
-export const listCommands = (markdown: string): ReadonlyArray<string> =>
+/** Returns the commands of the page's shell blocks in their order, without comments. */
+export const listShellCommands = (markdown: string): ReadonlyArray<string> =>
   [...markdown.matchAll(SHELL_BLOCK)]
     .flatMap(([, block = ""]) => block.replaceAll(/\\\n\s*/g, "").split("\n"))
-    .map((line) => line.trimStart())
-    .filter((line) => line.startsWith("bin/onceover "))
-    .map((line) => line.replace(/\s+#.*/, ""))
+    .map((line) => line.replace(/\s+#.*/, "").trim())
+    .filter((line) => line !== "")
+
+/** Returns only the page's onceover commands, without Kafka's own tools. */
+export const listCommands = (markdown: string): ReadonlyArray<string> =>
+  listShellCommands(markdown).filter((line) => line.startsWith("bin/onceover "))
 
 /** Returns the text from this heading to the next one of the same or a higher level. */
 export const selectSection = (markdown: string, heading: string): string => {
