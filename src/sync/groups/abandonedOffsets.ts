@@ -22,6 +22,13 @@ import { listRuns } from "../../offsets/unreadRecords.ts"
  */
 export type Abandonment = "overtaken" | "unused"
 
+/** What a group has done on the source. */
+export interface GroupPast {
+  readonly hasHadMembers: boolean
+  /** The opposite direction has committed its offset. Otherwise it is a new group that is to read from the start. */
+  readonly wasMovedHere: Effect.Effect<boolean, WireError>
+}
+
 /** Where the offset map does not list the deleted offsets, more than this many are taken to include a record. */
 const MAX_WITHOUT_RECORD = { withTransactions: 10_000, without: 2 }
 const FETCH_BYTES = 16 * 1024
@@ -64,12 +71,13 @@ export const findAbandonment = Effect.fnUntraced(function*(
   source: Cluster,
   translator: Translator,
   snapshot: TranslationSnapshot,
-  { hasHadMembers, request }: { readonly request: ResumeRequest; readonly hasHadMembers: boolean }
+  { hasHadMembers, request, wasMovedHere }: GroupPast & { readonly request: ResumeRequest }
 ): Effect.fn.Return<Abandonment | null, WireError> {
   const { partition, position, topic } = request
   const start = findSourceStart(snapshot, request) ?? 0
   if (yield* isOvertaken(source, snapshot, request, start)) return "overtaken"
   const copiesEnd = endOf(findOpenings(snapshot.records, topic)?.[partition]?.done)
   if (hasHadMembers || position >= copiesEnd) return null
-  return (yield* translator.countOnSource(request, between(start, position))) === 0 ? "unused" : null
+  const isAtStart = (yield* translator.countOnSource(request, between(start, position))) === 0
+  return isAtStart && (yield* wasMovedHere) ? "unused" : null
 })

@@ -24,6 +24,10 @@ import { syncGroups } from "./groupSync.ts"
 import type { SyncedOffsets } from "./syncedOffsets.ts"
 import { groupFilter, makeGroupRefresh, type SourceGroup } from "./selectGroups.ts"
 import { judgeMissed, type MissedOffsets, type MissedRecords, NONE_MISSED } from "./missedRecords.ts"
+import { readOppositeRecords } from "../../topics/otherFlows.ts"
+import { readStoredGroups } from "../../flow/state/groups.ts"
+import type { ControlRecords } from "../../flow/control/recordKind.ts"
+import type { Observed } from "../../flow/findings/observed.ts"
 
 export interface OpenFlow {
   readonly flow: ResolvedFlow
@@ -108,14 +112,19 @@ const toRequest = (topic: MirroredTopic | undefined, row: GroupOffset): ResumeRe
   return { topic, partition, position, target: { topic: targetTopic, partition: targetPartition } }
 }
 
+const hasSynced = (records: Observed<ControlRecords>, { group, partition, topic }: GroupOffset): boolean =>
+  records.isKnown &&
+  readStoredGroups(records.value).findSynced(group, topic)?.some((one) => one.partition === partition) === true
+
 const assessOffset = Effect.fnUntraced(function*(
   translator: Translator,
   snapshot: TranslationSnapshot,
   topic: MirroredTopic | undefined,
   row: GroupOffset,
-  { hasHadMembers, hasMoved }: Pick<MissedOffsets, "hasHadMembers" | "hasMoved">
+  history: Omit<MissedOffsets, "offsets" | "request">
 ): Effect.fn.Return<{ readonly offset: AssessedOffset; readonly missed: MissedOffsets | null }> {
   const { ahead, targetCommitted, targetPosition } = row
+  const { hasMoved } = history
   yield* yieldAfterSlice
   const request = toRequest(topic, row)
   if (request === null) return { offset: { ...row, ...NONE_MISSED, readAgain: 0, isMirrored: true }, missed: null }
@@ -133,7 +142,7 @@ const assessOffset = Effect.fnUntraced(function*(
     : undefined
   return {
     offset: { ...row, ...NONE_MISSED, readAgain, isMirrored, deletedUnread },
-    missed: missed.length === 0 ? null : { request, offsets: missed, hasMoved, hasHadMembers }
+    missed: missed.length === 0 ? null : { ...history, request, offsets: missed }
   }
 })
 
@@ -166,10 +175,15 @@ export const makeGroupPass = (opened: OpenFlow): RunGroupPass =>
     const { hasMoved } = readCommands(snapshot.records)
     const running = new Set(listing.groups.filter(({ empty }) => empty !== true).map(({ id }) => id))
     const unjoined = new Set(listing.groups.filter(({ protocolType }) => protocolType === "").map(({ id }) => id))
+    const readOpposite = yield* Effect.cached(Effect.suspend(() => readOppositeRecords(flow, clusters.source)))
     const assess = (found: GroupOffset) => {
       // The members of a share group finish their records in any order, so gaps are normal until they stop.
       const row = running.has(found.group) ? { ...found, finishedAgain: 0 } : found
-      const history = { hasMoved: hasMoved(as ?? row.group, row.topic), hasHadMembers: !unjoined.has(row.group) }
+      const history = {
+        hasMoved: hasMoved(as ?? row.group, row.topic),
+        hasHadMembers: !unjoined.has(row.group),
+        wasMovedHere: Effect.map(readOpposite, (records) => hasSynced(records, row))
+      }
       return assessOffset(translator, snapshot, byName.get(row.topic), row, history)
     }
     const assessed = yield* Effect.forEach(rows, assess, { concurrency: CONCURRENCY })

@@ -12,16 +12,14 @@ import type { ResumeRequest } from "../../offsets/bounds.ts"
 import { toSourcePartition, type TranslationSnapshot } from "../../offsets/snapshot.ts"
 import type { Translator } from "../../offsets/translator.ts"
 import { EMPTY, endOf, intersect, type RangeSet, subtract, union } from "../../util/offsetRanges.ts"
-import { findAbandonment } from "./abandonedOffsets.ts"
+import { findAbandonment, type GroupPast } from "./abandonedOffsets.ts"
 import { listUncomparedChanges } from "../configs/changedCopies.ts"
 
-export interface MissedOffsets {
+export interface MissedOffsets extends GroupPast {
   readonly request: ResumeRequest
   readonly offsets: RangeSet
   /** The group reads the target, so its position on the source is out of date. */
   readonly hasMoved: boolean
-  /** On the source. */
-  readonly hasHadMembers: boolean
 }
 
 /**

@@ -281,6 +281,7 @@ describe("a group that has not read records which only the source has", () => {
   itVirtual.each([
     ["has not run", "unread-deleted"],
     ["has read a record", "unread-records"],
+    ["is new", "unread-records"],
     ["has not run, and nothing excuses the deletion", "unread-records"]
   ])(
     "in a failback, is a warning only if a move has left it at the log start (it %s)",
@@ -288,11 +289,13 @@ describe("a group that has not read records which only the source has", () => {
       Effect.gen(function*() {
         const world = yield* makeWorld(FOUR_RECORDS)
         const { east, run, west } = world
-        yield* east.consumeThrough("audit", "logs", "a".repeat(1000))
+        if (what !== "is new") yield* east.consumeThrough("audit", "logs", "a".repeat(1000))
         applyLimit(east, "c")
         applyLimit(west, "b")
         for (const line of ["promote", "reverse"]) yield* run(line)
         applyLimit(east, "g")
+        const atStart = { topic: "logs", partition: 0, offset: offsetOf(west, "b"), metadata: "" }
+        if (what === "is new") yield* alterGroupOffsets(yield* west.cluster("test"), "audit", "consumer", [atStart])
         if (what === "has read a record") yield* west.consumeThrough("audit", "logs", "b".repeat(1000))
         if (what.endsWith("deletion")) east.deleteRecords("logs", 0, offsetOf(east, "j"))
         const back = yield* run("promote --to east --allow copies-deleted", code === "unread-records" ? 1 : 0)
