@@ -47,7 +47,8 @@ it("an aggregation needs one init and one round of grants, and warns of no failo
     timeoutMs: 120_000
   })
   assert.deepStrictEqual(flow.summary.causes, [])
-  assert.notMatch(checked + await onceover(0, "status", file), /fail ?over|promote/)
+  const screens = checked + await onceover(0, "status", file)
+  assert.notMatch(screens, /fail ?over|promote/, screens)
   assert.deepStrictEqual(await consume(west, "admin", "central", "east.orders"), ["first"])
   assert.include(await onceover(0, "plan", file), "[group-hidden]")
 })
