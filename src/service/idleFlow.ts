@@ -7,13 +7,12 @@
  * polled before it grows stale, so an outage wakes the flow.
  */
 import { Clock, Effect } from "effect"
-import { CurrentPace } from "../util/pace.ts"
+import { CurrentPace, PACE_TICK_MS } from "../util/pace.ts"
 import { isLagStale } from "../flow/status/flowState.ts"
 import { Clusters, Control, Flow } from "./services.ts"
 
-const CHECK_MS = 2_500
 /** How many checks in a row must find nothing to do. */
-const QUIET_CHECKS = 6
+const QUIET_CHECKS = 5
 
 /** Never ends, unless the flow may fail over. */
 export const watchIdleness = Effect.gen(function*() {
@@ -35,9 +34,10 @@ export const watchIdleness = Effect.gen(function*() {
     if (countRecords() !== records || !isQuiet(wallMs)) wake()
     else if (++quietChecks >= QUIET_CHECKS) pace.setIdle(true)
     records = countRecords()
+    pace.tick()
   })
   yield* Effect.raceAllFirst([
-    Effect.forever(Effect.delay(check, CHECK_MS)),
+    Effect.forever(Effect.delay(check, PACE_TICK_MS)),
     follower.commanded.forEach(wake),
     leadership.rebalanced.forEach(wake)
   ]).pipe(Effect.ensuring(Effect.sync(wake)))

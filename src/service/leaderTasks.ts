@@ -5,7 +5,7 @@
  * fail over. With the ledger, it also takes over from dead processes, and ends their hanging transactions. Every process runs this
  * file: `whileLeading` starts a task when the process becomes the leader, and interrupts it when that ends.
  */
-import { Effect, Schedule } from "effect"
+import { Effect } from "effect"
 import { type ControlTask, runChecks, runTasks } from "../flow/control/tasks.ts"
 import { watchHangingTransactions } from "./hangingTransactions.ts"
 import { listOtherRoutes } from "../mirror/transforms/routed.ts"
@@ -18,6 +18,9 @@ import { CONTROL_TOPIC } from "../checks/failover/readiness/serviceFindings.ts"
 import { REPAIR_TASK } from "../progress/repair/repairs.ts"
 import { makeEqualLogCheck } from "../integrity/equal/sourceHistory.ts"
 import { toSelectIntact } from "../integrity/truncation/intactLogs.ts"
+import { rest } from "../util/pace.ts"
+
+const CONTROL_TOPIC_CHECK_MS = 5_000
 
 /** Keeps a control topic that the target rejects in the status and the metrics of each process that it affects. */
 const reportControlTopic = Effect.gen(function*() {
@@ -25,7 +28,7 @@ const reportControlTopic = Effect.gen(function*() {
   const message = `commands such as pause and skip cannot reach the flow: ${reason}`
   const { state } = yield* Flow
   state.problems.report(CONTROL_TOPIC, reason === null ? [] : [{ message, cause: { cluster: "target" } }])
-}).pipe(Effect.repeat(Schedule.spaced("5 seconds")))
+}).pipe(Effect.andThen(rest(CONTROL_TOPIC_CHECK_MS)), Effect.forever)
 
 export const runLeaderTasks = Effect.gen(function*() {
   const run = yield* Flow

@@ -4,23 +4,38 @@
  * A loop that only watches for changes calls `rest` in place of `Effect.sleep`. A loop that must meet a deadline does not.
  */
 import { Clock, Context, Effect } from "effect"
-import { Signal } from "./signal.ts"
 
 /** An idle flow's intervals and long polls take this many times as long. */
 const IDLE_FACTOR = 6
+/** An idle flow's rests end together at these ticks. A timer for each of its many loops would cost more than their work. */
+export const PACE_TICK_MS = 3_000
+
+interface Rest {
+  ticksLeft: number
+  readonly end: () => void
+}
 
 export class Pace {
   #isIdle = false
-  readonly #woken = new Signal()
+  readonly #rests = new Set<Rest>()
 
   get isIdle(): boolean {
     return this.#isIdle
   }
 
+  /** The caller that makes the flow idle must call `tick` until it wakes the flow. */
   setIdle(isIdle: boolean): void {
-    const wakes = this.#isIdle && !isIdle
     this.#isIdle = isIdle
-    if (wakes) this.#woken.notify()
+    if (!isIdle) this.#endRests([...this.#rests])
+  }
+
+  tick(): void {
+    for (const rest of this.#rests) rest.ticksLeft--
+    this.#endRests([...this.#rests].filter(({ ticksLeft }) => ticksLeft <= 0))
+  }
+
+  #endRests(rests: ReadonlyArray<Rest>): void {
+    for (const rest of rests) if (this.#rests.delete(rest)) rest.end()
   }
 
   /** The timeout of a long poll that starts now. */
@@ -30,15 +45,20 @@ export class Pace {
 
   /** Sleeps for `intervalMs`, or longer if the flow is idle and for as long as it stays so. */
   rest(intervalMs: number): Effect.Effect<void> {
-    if (!this.#isIdle) return Effect.sleep(intervalMs)
-    const woken = this.#woken.next
     return Clock.clockWith((clock) => {
+      if (!this.#isIdle) return Effect.sleep(intervalMs)
       const startedNs = clock.monotonicTimeNanosUnsafe()
-      const sleepOut = () => {
-        const sleptMs = Number(clock.monotonicTimeNanosUnsafe() - startedNs) / 1e6
-        return Effect.sleep(Math.max(0, intervalMs - sleptMs))
+      const sleepOut = (): Effect.Effect<void> => {
+        const leftMs = intervalMs - Number(clock.monotonicTimeNanosUnsafe() - startedNs) / 1e6
+        return leftMs > 0 ? Effect.sleep(leftMs) : Effect.void
       }
-      return Effect.raceFirst(Effect.sleep(this.stretch(intervalMs)), Effect.flatMap(woken, sleepOut))
+      return Effect.callback<void>((resume) => {
+        // The fiber may have yielded since it has found the flow idle.
+        if (!this.#isIdle) return resume(sleepOut())
+        const rest = { ticksLeft: Math.round(this.stretch(intervalMs) / PACE_TICK_MS), end: () => resume(sleepOut()) }
+        this.#rests.add(rest)
+        return Effect.sync(() => this.#rests.delete(rest))
+      })
     })
   }
 }

@@ -28,6 +28,7 @@ import { splitIntoChunks } from "../../kafka/admin/chunkRequests.ts"
 import { isRetriable, nowMs } from "../../kafka/wire/retry.ts"
 import { isTopicId, wasRecreated } from "../../kafka/wire/topicId.ts"
 import type { Log } from "../../util/log.ts"
+import { repeatAfterRest } from "../../util/pace.ts"
 import { ControlCache, isProposal } from "./orderedRecords.ts"
 import type { ControlRecord, ControlRecords } from "./recordKind.ts"
 import { defineSharedMap } from "../../util/sharedMap.ts"
@@ -381,7 +382,7 @@ class ControlTopic {
       yield* this.#writing.withPermits(WRITE_PERMITS)(Effect.suspend(() => this.#write([PROBE, ...this.#unwritten])))
       if (this.problem === null) this.#options.log("info", `the topic ${this.#name} can be used again`)
     })
-    return Effect.forever(Effect.delay(Effect.ignore(attempt), REPAIR_INTERVAL_MS))
+    return repeatAfterRest(Effect.ignore(attempt), REPAIR_INTERVAL_MS)
   }
 }
 

@@ -142,6 +142,8 @@ export class ProblemStore {
   }
 
   #listShown({ owner, parts }: OwnerEntry): ReadonlyArray<DatedProblem> {
+    // Nearly all owners have no problem, and many loops list them all.
+    if (parts.size === 0) return []
     const nowMs = this.#monotonicMs
     return [...parts.values()].flat()
       .filter(({ graceMs = owner.graceMs ?? 0, monotonicSinceMs }) => nowMs - monotonicSinceMs >= graceMs)
