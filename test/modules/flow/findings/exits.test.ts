@@ -45,14 +45,14 @@ it.each(["group-ahead", "group-not-ready"])(
 )
 
 it.each([
-  ["access-too-wide", "access-too-wide"],
-  ["copy-unprotected", "copy-unprotected"],
-  ["clients-unknown", "not-checked"]
-])("%s leaves a strict flow ready, but stops promote without --allow %s", (code, allow) => {
+  "access-too-wide",
+  "copy-unprotected",
+  "clients-unknown"
+])("%s leaves a strict flow ready, but stops promote without --allow", (code) => {
   const findings = judge([makeFinding(code, aboutTopic("orders"), "")])
   assert.strictEqual(findings[0].outcome, "reported")
   assert.isTrue(mustStop({ isStrict: true, allowed: [] }, findings))
-  assert.isFalse(mustStop({ isStrict: true, allowed: [allow] }, findings))
+  assert.isFalse(mustStop({ isStrict: true, allowed: [code] }, findings))
   assert.isFalse(mustStop({ isStrict: false, allowed: [] }, findings))
   assert.strictEqual(judgeForPromote({ control: { isFailoverStrict: true } }, findings)[0].outcome, "stops")
 })

@@ -31,7 +31,7 @@ describe("the dead-letter topic", () => {
         const [letter] = readTarget(world, "dead")
         assert.isDefined(letter)
         assert.deepStrictEqual(
-          [letter.key, letter.value, ...letter.headers.slice(0, -2).map(({ value }) => value)].map(String),
+          [letter.key, letter.value, ...letter.headers.slice(0, -1).map(({ value }) => value)].map(String),
           ["orders-0@1", "", "orders", "0", "1", "flow", "0", "TRANSFORMATION", "mask", "InvalidJson"]
         )
         assert.notInclude(world.lines.join(), "secret")
