@@ -78,7 +78,7 @@ describe("an offset in a merged range", () => {
       assert.isAbove((yield* run("promote --dry-run", 1)).find("group-rereads", "slow").records ?? 0, 0)
     })))
 
-  it("is reported as early if no ACL covers the history topic, and the commands still work", () =>
+  it("is reported as early if no ACL covers the history topic, and a failover still works", () =>
     inVirtualTime(Effect.gen(function*() {
       const world = yield* makeRecoveryWorld([], { name: "flow" })
       const { log, run, west } = world
@@ -88,7 +88,8 @@ describe("an offset in a merged range", () => {
       assert.isAbove(row.readAgain, 0)
       yield* run("promote")
       assert.strictEqual(west.unread("app", "orders"), "defghijkl")
-      yield* run("retire --flow flow --yes")
+      // A topic that is hidden may exist, so `retire` cannot finish.
+      yield* run("retire --flow flow --yes", 1)
     })))
 
   it("is translated back exactly, and retire deletes the history", () =>
