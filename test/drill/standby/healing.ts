@@ -77,11 +77,16 @@ const compareGroup = (
   return rereads.length === 0 ? [] : [{ rule: "a group does not converge", detail }]
 }
 
-const compareConfig = Effect.fnUntraced(function*(world: World, oracle: Oracle) {
+const compareConfig = Effect.fnUntraced(function*(world: World, oracle: Oracle, statements: ReadonlyArray<Statement>) {
   const change = world.standby.configs.get(oracle)
   if (change === undefined || !isCurrent(oracle, change)) return []
   const { target, targetTopic } = oracle.route
   const value = (yield* world.clients[target].describeConfigs(targetTopic)).get(CHANGED_CONFIG)
+  // If operators have changed it on both clusters, they must choose.
+  const isReported = statements.some(({ flow: { failover }, oracles }) =>
+    oracles.includes(oracle) && failover?.findings.some(({ code }) => code === "config-conflict")
+  )
+  if (isReported && value === change.unsynced) return []
   const detail = `${CHANGED_CONFIG} of ${targetTopic} on ${target} is ${value}`
   return value === change.value ? [] : [{ rule: "a config does not converge", detail }]
 })
@@ -119,7 +124,7 @@ export const compareTopics = Effect.fnUntraced(function*(world: World, oracles: 
     found.push(
       ...compareRecords(oracle),
       ...listSyncedGroups(world, oracle).flatMap((group) => compareGroup(oracle, group, statements)),
-      ...yield* compareConfig(world, oracle),
+      ...yield* compareConfig(world, oracle, statements),
       ...compareAcls(world, oracle)
     )
   }

@@ -34,7 +34,8 @@ export class Onsets<Fact> {
 }
 
 export class Standby {
-  readonly configs = new Map<Oracle, SourceChange & { readonly value: string }>()
+  /** `unsynced` was set on the other cluster before a failover, and has not arrived. */
+  readonly configs = new Map<Oracle, SourceChange & { readonly value: string; readonly unsynced: string | undefined }>()
   /** Each grant revokes the one before it. */
   readonly grants = new Map<Oracle, SourceChange & { readonly user: string; readonly revoked: ReadonlyArray<string> }>()
   /** The processes in which a flow has run. */

@@ -23,8 +23,14 @@ export const changeConfig = Effect.fnUntraced(function*(world: World, oracle: Or
   const { source, topic } = oracle.route
   const value = `${2_000_000 + world.next()}`
   world.note(`set ${CHANGED_CONFIG} of ${topic} on ${source} to ${value}`)
+  const earlier = world.standby.configs.get(oracle)
+  let unsynced = earlier?.unsynced
+  if (earlier !== undefined && !isCurrent(oracle, earlier)) {
+    const arrived = (yield* world.clients[source].describeConfigs(topic)).get(CHANGED_CONFIG)
+    unsynced = arrived === earlier.value ? undefined : earlier.value
+  }
   yield* world.clients[source].setConfig(topic, CHANGED_CONFIG, value)
-  world.standby.configs.set(oracle, { ...change, value })
+  world.standby.configs.set(oracle, { ...change, value, unsynced })
 })
 
 /** Lets a new user read the topic, in place of the previous one. */
