@@ -202,9 +202,11 @@ const formatRow = (p: VerifiedPartition): ReadonlyArray<string> => [
 
 const HEAD = ["partition", "target topic", "source", "target", "lost", "duplicated", "altered", "foreign", ""]
 
+const isSeenToDiffer = ({ equal, problem }: VerifiedPartition): boolean => !equal && problem === null
+
 const formatFlowVerdict = ({ equal, partitions, problem, unseen }: VerifiedFlow): string => {
   if (problem !== null) return partitions.length === 0 ? "could not be compared" : "could not be compared in full"
-  if (!equal) return "is different"
+  if (!equal) return partitions.some(isSeenToDiffer) ? "is different" : "could not be compared in full"
   if (partitions.some(({ backlog }) => backlog > 0)) return "is behind"
   return partitions.every(isWhole) && unseen === undefined ? "is equal" : "matches, except for what was left out"
 }
@@ -262,7 +264,7 @@ const formatSummary = ({ equal, flows, limitedBy = [] }: VerifyReport, detail: D
     ...unseen.length > 0 ? [`any topics that the source hides under ${listTopics(unseen)}`] : []
   ]
   const warnings = flows.flatMap((flow) => flow.warnings).length
-  const isDifferent = partitions.some((p) => !p.equal && p.problem === null)
+  const isDifferent = partitions.some(isSeenToDiffer)
   const isBehind = backlog > 0 && flows.every((flow) => flow.equal)
   const success = leftOut.length === 0 ? "Equal" : "The compared records match"
   const verdict = equal ? success : isDifferent ? "NOT equal" : isBehind ? "NOT caught up" : "Not all could be compared"
