@@ -153,7 +153,9 @@ describe("a SASL session with a limited lifetime", () => {
             sessionLifetimeMs: 0
           })
       }))
-      const errors = yield* Effect.forEach([1, 2], () => Effect.flip(ask(opened)), { concurrency: "unbounded" })
+      // With a wait for each request, the second could come after the connection has closed.
+      yield* sessionOver
+      const errors = yield* Effect.forEach([1, 2], () => Effect.flip(send(opened)), { concurrency: "unbounded" })
       for (const error of errors) {
         assert.deepInclude(error, { _tag: "ConnectionError", kind: "authentication", outcome: "unsent" })
         assert.match(error.message, /PLAIN.*the password has changed/)
