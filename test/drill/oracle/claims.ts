@@ -94,10 +94,9 @@ const EVIDENCE: Partial<Record<FindingCode, (oracle: Oracle, claim: Claim) => bo
   "backlog": isStopped,
   "records-past-cut": ({ isSettled, states }) => states.includes("promoted") && !isSettled,
   "differences": hasDifferences,
-  // The flow refills a deleted copy with a replay of its own.
   "not-compared": (oracle, { message }) =>
     message.includes("a replay of the partition has not started")
-      ? oracle.mayAwaitReplay || oracle.had("target-deleted")
+      ? oracle.mayAwaitReplay
       : hasDifferences(oracle),
   "copies-deleted": (oracle) =>
     oracle.had("target-expired") && (lacksRecords(oracle) || oracle.had("replay") || !oracle.isExactlyOnce),

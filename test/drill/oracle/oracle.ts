@@ -274,6 +274,8 @@ export class Oracle {
     const records = this.sources.flatMap((log) => this.toRecords(log.entries))
     if (side === this.route.target) {
       this.incidents.add("target-deleted")
+      // The flow refills a deleted copy with a replay of its own.
+      this.mayAwaitReplay ||= this.settings["on.target.recreated"] !== "fail"
       for (const record of records) if (record.copies > 0) record.owed = record.copies + 1
       for (const [group, reader] of this.readers) {
         // The deletion takes the offsets along, so the group is back at those that it has on the source.

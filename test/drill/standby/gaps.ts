@@ -26,9 +26,12 @@ export const listPassedLosses = (oracle: Oracle): ReadonlyArray<Written> =>
     )
   })
 
+const blocksAtGaps = ({ settings, setup }: World): boolean =>
+  settings["on.source.gap"] !== "continue" && setup.layout !== "two-way"
+
 /** Another process may learn of a block later, so with several, only the records count that are written after all have exited. */
 export const judgeBlockedPartitions = (world: World): void => {
-  if (world.settings["on.source.gap"] === "continue" || world.setup.layout === "two-way") return
+  if (!blocksAtGaps(world)) return
   const { writtenAtBlock } = world.standby
   const isKnownToAll = world.setup.processes === 1 || world.liveServices.length === 0
   for (const oracle of world.oracles.filter(isContinuous)) {
@@ -45,15 +48,18 @@ export const judgeBlockedPartitions = (world: World): void => {
 
 /** Call it before a `promote --force`, and call the result when that has reached the target and ended. */
 export const expectGaps = (world: World, command: Invocation): () => void => {
+  const wasBlocked = ({ sources }: Oracle): boolean => sources.some((log) => world.standby.writtenAtBlock.has(log))
   const known = world.oracles.filter(isContinuous)
-    .filter((oracle) =>
-      (oracle.isExactlyOnce && listPassedLosses(oracle).length > 0) ||
-      oracle.sources.some((log) => world.standby.writtenAtBlock.has(log))
-    )
+    .filter((oracle) => (oracle.isExactlyOnce && listPassedLosses(oracle).length > 0) || wasBlocked(oracle))
+  const blocked = known.filter(wasBlocked)
   return () => {
-    for (const { fail, route } of known) {
-      if (!command.lists(route) || command.names(route, route.topic, "source-gap", "source-gap-passed")) continue
-      fail(13, "promote --force forgot a loss", route.topic)
+    for (const oracle of known.filter(({ route }) => command.lists(route))) {
+      const { fail, route } = oracle
+      if (command.names(route, route.topic, "source-gap")) continue
+      if (!command.names(route, route.topic, "source-gap-passed")) fail(13, "promote --force forgot a loss", route.topic)
+      else if (blocked.includes(oracle) && blocksAtGaps(world)) {
+        fail(13, "the flow accepted a gap that had blocked it", route.topic)
+      }
     }
   }
 }
