@@ -193,10 +193,15 @@ const formatOutcome = (p: VerifiedPartition): string => {
   return isWhole(p) ? "equal" : "matches"
 }
 
+/** A comparison that is incomplete has found some differences at most. */
+const formatFound = (count: number, isComplete: boolean): string =>
+  isComplete ? formatNumber(count) : count === 0 ? "?" : `${formatNumber(count)}+`
+
 const formatRow = (p: VerifiedPartition): ReadonlyArray<string> => [
   `${p.sourceTopics.join("+")}-${p.partition}`,
   p.targetTopic,
-  ...[p.source.records, p.target.records, p.lost, p.doubled, p.altered, p.foreign].map(formatNumber),
+  ...[p.source.records, p.target.records].map(formatNumber),
+  ...[p.lost, p.doubled, p.altered, p.foreign].map((count) => formatFound(count, p.problem === null)),
   formatOutcome(p)
 ]
 
@@ -256,8 +261,9 @@ const formatEarlier = (partitions: ReadonlyArray<VerifiedPartition>): ReadonlyAr
 /** An operator decides on a failover by this line, so it says "Equal" only if nothing was left out, and otherwise what was. */
 const formatSummary = ({ equal, flows, limitedBy = [] }: VerifyReport, detail: Detail): string => {
   const partitions = flows.flatMap((flow) => flow.partitions)
-  const total = (count: (p: VerifiedPartition) => number) => formatNumber(sum(partitions.map(count)))
-  const [stale, backlog] = [sum(partitions.map((p) => p.stale)), sum(partitions.map((p) => p.backlog))]
+  const total = (count: (p: VerifiedPartition) => number) => sum(partitions.map(count))
+  const uncompared = partitions.filter(({ problem }) => problem !== null).length
+  const [stale, backlog] = [total((p) => p.stale), total((p) => p.backlog)]
   const unseen = flows.flatMap((flow) => flow.unseen ?? [])
   const leftOut = [
     ...formatLeftOut(partitions),
@@ -268,17 +274,23 @@ const formatSummary = ({ equal, flows, limitedBy = [] }: VerifyReport, detail: D
   const isBehind = backlog > 0 && flows.every((flow) => flow.equal)
   const success = leftOut.length === 0 ? "Equal" : "The compared records match"
   const verdict = equal ? success : isDifferent ? "NOT equal" : isBehind ? "NOT caught up" : "Not all could be compared"
+  const found = {
+    lost: total((p) => p.lost),
+    duplicated: total((p) => p.doubled),
+    altered: total((p) => p.altered),
+    foreign: total((p) => p.foreign)
+  }
   const counts = [
-    `${total((p) => p.lost)} lost`,
-    `${total((p) => p.doubled)} duplicated`,
-    `${total((p) => p.altered)} altered`,
-    `${total((p) => p.foreign)} foreign`,
-    ...(stale > 0 ? [pluralize(formatNumber(stale), "stale key")] : [])
+    // A zero would claim too much for the partitions that were not compared.
+    ...Object.entries(found).filter(([, count]) => count > 0 || uncompared === 0)
+      .map(([kind, count]) => `${formatNumber(count)} ${kind}`),
+    ...(stale > 0 ? [pluralize(formatNumber(stale), "stale key")] : []),
+    ...(uncompared > 0 ? [`${pluralize(formatNumber(uncompared), "partition")} not compared`] : [])
   ]
   const earlier = formatEarlier(partitions)
   const noun = earlier.length === 0 ? "record" : "new record"
   return [
-    `${verdict}. ${pluralize(total((p) => p.source.records), noun)}: ${counts.join(", ")}.`,
+    `${verdict}. ${pluralize(formatNumber(total((p) => p.source.records)), noun)}: ${counts.join(", ")}.`,
     ...earlier,
     ...(flows.some((flow) => flow.contentsCompared === false)
       ? ["Values and headers were not compared, because a transform is not deterministic."]

@@ -51,8 +51,6 @@ interface Skipped {
   failed: number
   /** The first failed records, up to the memory limit. */
   readonly failures: Array<{ readonly offset: number; readonly parts: RecordParts }>
-  /** The records that a transform fails on now, although they may have been mirrored. */
-  uncompared: number
   /** The first transform failure that would block the flow instead of being skipped or dead-lettered. */
   fatal: { readonly problem: string; readonly note: string } | null
   /** The offset of the last record that was read, passed on or not. */
@@ -85,7 +83,7 @@ const sumSources = Effect.fnUntraced(function*(
   const hasher = new RecordHasher(hashing)
   const deadLetters = comparison.limitsRetries === true ? yield* comparison.deadLetters : null
   for (const source of sources) {
-    const skipped: Skipped = { filtered: 0, failed: 0, failures: [], uncompared: 0, fatal: null, last: -1 }
+    const skipped: Skipped = { filtered: 0, failed: 0, failures: [], fatal: null, last: -1 }
     result.skipped.set(source.topic, skipped)
     const countSkipped = (record: Rec): void => {
       if (++skipped.failed > comparison.maxCandidates / sources.length) return
@@ -116,7 +114,6 @@ const sumSources = Effect.fnUntraced(function*(
         if (outcome.kind === "drop") skipped.filtered++
         else if (outcome.retriable || !comparison.toleratesFailures || isUnaccounted(record, outcome.error)) {
           const failed = `transform "${outcome.transform}" failed on offset ${offset} of ${source.topic}`
-          skipped.uncompared++
           skipped.fatal ??= {
             // `promote` stores the problem on the target, and the error's message may quote the record.
             problem: `${failed}, so that record cannot be compared: ${summarizeError(outcome.error)}`,
@@ -250,6 +247,7 @@ const APPEND_TIME = "the target topic uses or has used LogAppendTime: timestamps
 const WAS_COMPACTED =
   "the log has offsets without a record, so the topic was compacted earlier: it is compared as a compacted topic"
 const CLEANED_ALONE = "the broker has compacted the target partition, although the source topic is not compacted"
+const FOREIGN_UNKNOWN = "foreign records cannot be told from the copies of records that cannot be compared"
 const UNMARKED = "the file has other writers to this partition and no header identifies their records, " +
   "so foreign records cannot be detected"
 
@@ -303,14 +301,13 @@ const compareSums = (comparison: Comparison, task: TargetTask, pair: RangePair, 
     const compacted = target.compacted || sources.some((source) => source.compacted)
     const buckets = expected.differing(actual.sums)
     const { found: unmatched, partial } = yield* findDifferences(comparison, pair, buckets, compacted)
+    const [fatal] = [...skipped.values()].flatMap((one) => one.fatal ?? [])
     // The copy of a record that cannot be compared matches nothing either.
-    const isForeignSeen = unmatched.foreign.length > sumBy(skipped.values(), ({ uncompared }) => uncompared)
-    const found = isForeignSeen ? unmatched : { ...unmatched, foreign: [] }
+    const found = fatal === undefined ? unmatched : { ...unmatched, foreign: [] }
     const isIdentical = buckets.length === 0 && expected.hasSameOrder(actual.sums)
     const stale = compacted && !isIdentical ? yield* findStaleKeys(comparison, pair) : { count: 0, listed: [] }
     const diverted = yield* listDiverted(comparison, partition, skipped, found.deadLettered)
     const caveat = found.lost.length === 0 ? null : (yield* comparison.deadLetters).caveat
-    const [fatal] = [...skipped.values()].flatMap((one) => one.fatal ?? [])
     const problem = report.problem ?? fatal?.problem ?? null
     const differences = countDifferences(found)
     const equal = differences + stale.count === 0 && (compacted || !partial) && problem === null
@@ -352,7 +349,7 @@ const compareSums = (comparison: Comparison, task: TargetTask, pair: RangePair, 
         diverted: diverted.listed,
         notes: [
           ...report.notes,
-          ...(fatal === undefined ? [] : [fatal.note]),
+          ...(fatal === undefined ? [] : [fatal.note, FOREIGN_UNKNOWN]),
           ...(target.topicId === "" && expected.total > 0
             ? ["the target has no such partition, or the mirror may not DESCRIBE its topic"]
             : []),

@@ -95,7 +95,7 @@ export interface VerifiedPartition extends StartCounts {
   readonly diverted: ReadonlyArray<DeadLetteredRecord>
   /** What was not compared, and why. */
   readonly notes: ReadonlyArray<string>
-  /** Why the partition could not be compared, or null if it was. */
+  /** Why the partition could not be compared, or null if it was. With a problem, there may be more differences than counted. */
   readonly problem: string | null
   /** Present if the problem itself shows that the copy lacks records. Any other leaves that unknown. */
   readonly isDamaged?: true

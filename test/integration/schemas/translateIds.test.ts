@@ -222,7 +222,8 @@ describe("translate-ids", () => {
     const verified = await runOnceover({ config, args: ["verify"] })
     assert.strictEqual(verified.code, 1, verified.output)
     assert.match(verified.output, /cannot\s+be\s+compared/)
-    assert.match(verified.output, /could not be compared in full[^]*\b0\s+foreign/)
+    assert.match(verified.output, /could not be compared in full[^]*\?\s+not compared/)
+    assert.notMatch(verified.output, /foreign +target offset/)
   })
 })
 
