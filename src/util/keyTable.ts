@@ -119,7 +119,7 @@ export interface ReadTurn {
   readonly take: Effect.Effect<void>
 }
 
-const NO_READ_TURN: ReadTurn = { isTaken: () => true, take: Effect.void }
+export const NO_READ_TURN: ReadTurn = { isTaken: () => true, take: Effect.void }
 
 /** Open while the process has no large table. */
 const largeTableTurn = Latch.makeUnsafe(true)

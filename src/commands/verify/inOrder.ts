@@ -12,7 +12,7 @@ import {
 } from "../../kafka/group/fetch/rangeReader.ts"
 import { isProvenance } from "../../topics/provenanceHeader.ts"
 import { overlaps } from "../../util/offsetRanges.ts"
-import { LARGE_BATCH_BYTES } from "../../kafka/wire/batch/compression.ts"
+import { BatchTooLarge, LARGE_BATCH_BYTES } from "../../kafka/wire/batch/compression.ts"
 import { RawRecords } from "../../kafka/wire/batch/rawRecords.ts"
 import { type BatchView, crcsAreValid } from "../../kafka/wire/batch/recordBatch.ts"
 import { Scratch } from "../../kafka/wire/batch/scratch.ts"
@@ -24,11 +24,16 @@ import { CHUNK_RECORDS, isUnprocessed, visitExpected } from "./expected.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
 import type { HashOptions } from "./digest.ts"
 import type { Comparison, RangePair, Reach, ComparedRange, TargetRange } from "./ranges.ts"
+import { NO_READ_TURN, type ReadTurn } from "../../util/keyTable.ts"
+
+/** What a partition may decompress at once without a turn (smallFetches.ts). Small fetches can hold very many records. */
+const SMALL_DECODED_BYTES = 1024 * 1024
 
 /** A position in one partition. */
 class Cursor {
   readonly #range: PartitionRange
   readonly #scratch: Scratch | undefined
+  readonly #turn: ReadTurn
   readonly #line = new FetchSizeOnTimeout()
   #batches: ReadonlyArray<BatchView> = []
   #index = 0
@@ -39,10 +44,13 @@ class Cursor {
   /** The next offset to fetch. */
   fetched: number
   isIntact = true
+  /** A batch was too large to decode, but may not be once the partition has its turn. */
+  needsTurn = false
 
   /** Without `scratch`, each batch is decompressed into memory of its own, as `take` needs. */
-  constructor(range: PartitionRange, scratch?: Scratch) {
+  constructor(range: PartitionRange, turn: ReadTurn, scratch?: Scratch) {
     this.#range = range
+    this.#turn = turn
     this.#scratch = scratch
     this.fetched = range.from
   }
@@ -69,11 +77,24 @@ class Cursor {
     return this.#lastBatch === null ? null : { offset: this.#lastOffset, crc: this.#lastBatch.crc }
   }
 
+  /** Many cursors are open at once, so a batch above the larger limit is left to the comparison by sums. */
+  get #maxBytes(): number {
+    return this.#turn.isTaken() ? LARGE_BATCH_BYTES : SMALL_DECODED_BYTES
+  }
+
+  #open(batch: BatchView): RawRecords {
+    try {
+      return new RawRecords(batch, batch.baseOffset, this.#scratch, this.#maxBytes)
+    } catch (error) {
+      this.needsTurn = error instanceof BatchTooLarge && !this.#turn.isTaken()
+      throw error
+    }
+  }
+
   /** Returns the current record, or null after it has passed a batch without records in the range. */
   peek(batch: BatchView): RawRecords | null {
     if (this.#records === null) {
-      // Many cursors are open at once, so a larger batch is left to the comparison by sums.
-      this.#records = new RawRecords(batch, batch.baseOffset, this.#scratch, LARGE_BATCH_BYTES)
+      this.#records = this.#open(batch)
       this.#step(this.#records)
     }
     return this.#records
@@ -97,7 +118,7 @@ class Cursor {
   take(): Array<Rec> {
     const taken: Array<Rec> = []
     for (let batch = this.batch, bytes = 0; batch !== undefined; batch = this.batch) {
-      if (taken.length >= CHUNK_RECORDS || bytes >= LARGE_BATCH_BYTES) break
+      if (taken.length >= CHUNK_RECORDS || bytes >= this.#maxBytes) break
       const records = this.peek(batch)
       if (records === null) continue
       if (batch !== this.#lastBatch) bytes += records.bytes.length
@@ -297,8 +318,9 @@ export interface EqualInOrder extends Readonly<Counts> {
 /** Returns null unless the target's records are exactly the copies of the source's first ones, and include every required one. */
 export const compareInOrder = Effect.fnUntraced(function*(
   comparison: Comparison,
-  { otherWriters, sources, target }: RangePair
+  pair: RangePair
 ): Effect.fn.Return<EqualInOrder | null, WireError> {
+  const { otherWriters, sources, target } = pair
   const [source] = sources
   if (source === undefined || sources.length > 1 || typeof otherWriters === "function") return null
   if (overlaps(source.skipped ?? [], { first: source.from, last: source.optionalTo - 1 })) return null
@@ -307,8 +329,9 @@ export const compareInOrder = Effect.fnUntraced(function*(
     return null
   }
   const isVerbatim = source.isVerbatim === true
-  const from = new Cursor({ ...source, to: source.optionalTo }, isVerbatim ? new Scratch() : undefined)
-  const [to, counts] = [new Cursor(target, new Scratch()), { records: 0, required: 0, filtered: 0 }]
+  const turn = comparison.fetchTurn ?? NO_READ_TURN
+  const from = new Cursor({ ...source, to: source.optionalTo }, turn, isVerbatim ? new Scratch() : undefined)
+  const [to, counts] = [new Cursor(target, turn, new Scratch()), { records: 0, required: 0, filtered: 0 }]
   comparison.onMore(lengthOf([source, target]))
   const last = yield* (isVerbatim ? compareVerbatim : compareTransformed)({
     comparison,
@@ -319,6 +342,7 @@ export const compareInOrder = Effect.fnUntraced(function*(
     counts
   })
   comparison.onMore(-lengthOf([{ ...source, from: from.fetched }, { ...target, from: to.fetched }]))
+  if (from.needsTurn || to.needsTurn) return yield* Effect.andThen(turn.take, compareInOrder(comparison, pair))
   if (last === undefined) return null
   const onSource = { end: Math.max(source.to, (last?.offset ?? -1) + 1), last }
   return { ...counts, source: onSource, target: { end: target.to, last: to.last } }

@@ -119,3 +119,23 @@ it.live("the comparison side by side reports what the comparison of hashes repor
     }
     assert.isAbove(Math.min(seen.bytes, seen.transformed, seen.different), 30)
   }))
+
+it.live("a partition decompresses a large batch only once it has its turn, however small the fetch was", () =>
+  Effect.gen(function*() {
+    const east = yield* makeEmbedded()
+    const cluster = yield* east.cluster("verify")
+    const reading = { cluster, committed: true, purpose: "verify", maxBytes: 100_000, onProgress: () => {} }
+    const compare = Effect.fnUntraced(function*(topic: string, valueBytes: number) {
+      const topicId = east.createTopic(topic).id
+      east.append(topic, 0, Array.from({ length: 100 }, () => ({ value: "x".repeat(valueBytes) })), "zstd")
+      const log = { topic, topicId, partition: 0, from: 0, to: 100, hashing: { timestamps: true } }
+      const source = { ...log, optionalTo: 100, unprocessed: [], targetTopic: topic, chain, targetClusterId: null }
+      let hasTurn = false
+      const fetchTurn = { isTaken: () => hasTurn, take: Effect.sync(() => void (hasTurn = true)) }
+      const comparison = { source: reading, target: reading, fetchTurn, onMore: () => {} }
+      const equal = yield* compareInOrder(comparison, { sources: [source], target: log, otherWriters: null })
+      return { records: equal?.records, hasTurn }
+    })
+    assert.deepStrictEqual(yield* compare("small", 100), { records: 100, hasTurn: false })
+    assert.deepStrictEqual(yield* compare("large", 50_000), { records: 100, hasTurn: true })
+  }))
