@@ -8,7 +8,7 @@ import { shareClusters } from "../../flow/sharedClusters.ts"
 import { readFindings } from "../readiness.ts"
 import { type JudgedFinding, judgeForRun, listStopping } from "../../flow/findings/verdict.ts"
 import { findDirections, selectFlows } from "../selection.ts"
-import { aboutFlow, type Finding, makeFinding, makeFindings } from "../../flow/findings/finding.ts"
+import { aboutFlow, findCause, type Finding, makeFinding, makeFindings } from "../../flow/findings/finding.ts"
 import { inStep, openStepDetail } from "../progress.ts"
 import { openSession } from "../session/flowSession.ts"
 import { type PreviewOptions, previewStart } from "../session/preview/previewStart.ts"
@@ -159,9 +159,8 @@ const checkFlow = (
       : [makeFinding("nothing-to-mirror", aboutFlow(name), "the flow is disabled (enabled: false)")]
   )]
   const reportFailure = (error: Error) => {
-    runFindings.push(
-      ...judgeForRun([findFindingIn(error) ?? makeFinding("step-failed", aboutFlow(name), error.message)])
-    )
+    const failure = makeFinding("step-failed", aboutFlow(name), error.message, { cause: findCause(error) })
+    runFindings.push(...judgeForRun([findFindingIn(error) ?? failure]))
     return Effect.succeed(empty)
   }
   const examined = enabled
