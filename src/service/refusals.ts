@@ -35,15 +35,14 @@ import { CONSUMER_MODE_SETTINGS, USE_CONSUMER_MODE, whyUnsupported } from "../fl
 import type { Cluster } from "../kafka/wire/cluster.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { UNNAMED_PRINCIPAL } from "../kafka/wire/security/principal.ts"
-import { historyTopicName } from "../offsets/historyTopic.ts"
 import { offsetsTopicName } from "../offsets/offsetsTopic.ts"
 import { SHARE_ISOLATION_KEY, whyNotReadCommitted } from "../share/groupConfig.ts"
 import { shareGroupConfigs } from "../progress/start/group/prepareShareGroup.ts"
 import type { BindingChoice, BindingName } from "../txn/binding.ts"
-import { ledgerTopicName } from "../txn/ledger/ledgerTopic.ts"
 import { reasonsOf } from "./bindings.ts"
 import { findTopics } from "../kafka/admin/findTopics.ts"
 import { createTopics } from "../kafka/wire/messages/createTopics.ts"
+import { listInternalTopics } from "../offsets/internalTopics.ts"
 
 const allow = (
   { principal }: Cluster,
@@ -71,8 +70,7 @@ const adviseGrants = (cluster: Cluster, acls: ReadonlyArray<Acl>): ReadonlyArray
 
 /** All that the flow needs to keep its state on the target, so that one grant does not lead to the next refusal. */
 const allowOwnState = (flow: ResolvedFlow, { target, targetAdmin }: FlowClusters): ReadonlyArray<Acl> => {
-  const topics = [ledgerTopicName, offsetsTopicName, historyTopicName, controlTopicName]
-    .map((toName) => toLiteral(TOPIC_RESOURCE, toName(flow.name)))
+  const topics = listInternalTopics(flow.name).map((name) => toLiteral(TOPIC_RESOURCE, name))
   return [
     ...allow(target, ["READ", "WRITE", "DELETE"], topics),
     ...allow(targetAdmin, ["CREATE", "DESCRIBE_CONFIGS", "ALTER_CONFIGS"], topics),

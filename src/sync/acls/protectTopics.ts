@@ -11,14 +11,11 @@ import { isDenied } from "../../kafka/wire/denied.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
 import { isRetriable } from "../../kafka/wire/retry.ts"
 import { isRerouted, listOtherRoutes } from "../../mirror/transforms/routed.ts"
-import { historyTopicName } from "../../offsets/historyTopic.ts"
-import { offsetsTopicName } from "../../offsets/offsetsTopic.ts"
 import type { ConnectedFlow } from "../../topics/connectedFlow.ts"
 import { listNamedRoutes } from "../../topics/namedRoutes.ts"
 import { indexOwnership } from "../../flow/state/ownership.ts"
 import { makePermission } from "../../topics/permission.ts"
 import type { MirroredTopic } from "../../topics/selectTopics.ts"
-import { ledgerTopicName } from "../../txn/ledger/ledgerTopic.ts"
 import type { Log } from "../../util/log.ts"
 import { listTopics } from "../../util/plural.ts"
 import { type Acl, ALLOW, ANY_PRINCIPAL, DESCRIBE, toLiteral, TOPIC_RESOURCE, WILDCARD } from "./acl.ts"
@@ -28,6 +25,7 @@ import { makeMirrorAcls, makeOpenFilter } from "./openTarget.ts"
 import { listMirrorPrincipals } from "./principals.ts"
 import { mayBeOpenByDefault } from "./resources.ts"
 import type { AclRoute } from "./topicCopies.ts"
+import { listInternalTopics } from "../../offsets/internalTopics.ts"
 
 type ProtectedFlow = Pick<ConnectedFlow, "clusters" | "config" | "controlLog" | "flow">
 
@@ -187,7 +185,7 @@ export const protectOwnTopics = Effect.fnUntraced(function*(
   const exposure = topics.length === 0 ? null : yield* readExposure(connected)
   const secured = topics.filter(({ source }) => exposure?.isProtected(source) === true)
   if (exposure === null || secured.length === 0) return ALL_PROTECTED
-  const internal = [controlTopicName, ledgerTopicName, offsetsTopicName, historyTopicName].map((of) => of(flow.name))
+  const internal = listInternalTopics(flow.name)
   const copies = [...listUnsynced(flow, secured), ...listNamedRoutes(controlLog.cached(), secured)].filter((
     { target }
   ) => exposure.isOpen(target))

@@ -9,10 +9,7 @@ import { findTopic } from "../../../kafka/admin/internalTopic.ts"
 import { findGroup, hasActiveMembers } from "../../../kafka/group/groupType.ts"
 import type { Cluster } from "../../../kafka/wire/cluster.ts"
 import { retireTransactionalIds } from "../../../txn/ledger/knownTransactions.ts"
-import { ledgerTopicName } from "../../../txn/ledger/ledgerTopic.ts"
 import type { TargetClusters } from "../../../flow/connect.ts"
-import { historyTopicName } from "../../../offsets/historyTopic.ts"
-import { offsetsTopicName } from "../../../offsets/offsetsTopic.ts"
 import { OpenCluster } from "../../../flow/sharedClusters.ts"
 import { CommandError, nameProcesses } from "../../../flow/commands/sender.ts"
 import { controlTopicName } from "../../../flow/control/controlLog.ts"
@@ -26,6 +23,7 @@ import type { CommandWords } from "../../../flow/findings/commandText.ts"
 import { toClusterAddress } from "../../../flow/findings/adminCommand.ts"
 import type { ControlRecords } from "../../../flow/control/recordKind.ts"
 import { findOtherSource } from "../../../topics/sourceCluster.ts"
+import { listInternalTopics } from "../../../offsets/internalTopics.ts"
 
 // The write blocks that outlive a retired flow. They still protect the standby, so the operator decides when they go.
 
@@ -87,10 +85,6 @@ const planSource = Effect.fnUntraced(function*({ config, controlLog, flow, targe
     deletions: yield* planGroup(source, flow.groupId)
   }
 })
-
-/** The control topic is last, because it holds the pause that keeps a failed-over flow from running again. */
-const listInternalTopics = (flow: string): ReadonlyArray<string> =>
-  [historyTopicName, offsetsTopicName, ledgerTopicName, controlTopicName].map((nameOf) => nameOf(flow))
 
 const planTarget = Effect.fnUntraced(function*({ targetAdmin: cluster }: TargetClusters, flow: string) {
   const deletions = [...yield* planGroup(cluster, leaderGroupId(flow))]
