@@ -28,6 +28,12 @@ export const WATCH_FINDINGS = {
     about:
       "The flow has no control records on the target, so `promote` would refuse it. That is normal before its first run. If the flow has run, check its name and the ACLs of its control topic."
   },
+  "retired-unmirrored": {
+    ...STATE,
+    severity: "note",
+    about:
+      "`retire` ends a flow with `failover.enabled: false`. The target lacks what the producers have written since the flow last caught up."
+  },
   "retired-unpromoted": {
     ...STATE,
     severity: "note",

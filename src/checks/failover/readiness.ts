@@ -107,7 +107,7 @@ export const makeReadinessCheck = (
       ...findStandbyWrites(snapshot, yield* standby.read(current, topics)),
       ...yield* skipAvoidedBrokers(leftOut.assess(source, snapshot, current))
     ]
-  }, Effect.catch((error) => Effect.succeed([toUnchecked(reader.flow, "the standby's records", error)])))
+  }, Effect.catch((error) => Effect.succeed([toUnchecked(reader.flow, "the target's records", error)])))
   return Effect.gen(function*() {
     const earlier = translator?.latest ?? null
     const snapshot = yield* readSnapshot(reader, WHOLE_FLOW)

@@ -2,10 +2,15 @@
 import { makeCommand } from "../../flow/findings/commandText.ts"
 import { isFailoverDisabled } from "../../config/purpose.ts"
 import { CATALOG } from "../../catalog/catalog.ts"
-import { aboutFlow, makeFinding } from "../../flow/findings/finding.ts"
+import { aboutFlow, type Finding, makeFinding } from "../../flow/findings/finding.ts"
 import type { JudgedFinding } from "../../flow/findings/verdict.ts"
 import { judgeForFlow } from "./readiness.ts"
 import type { FailoverSnapshot } from "./snapshot.ts"
+import type { ResolvedFlow } from "../../config/types.ts"
+
+/** With `failover.enabled: false`, nothing speaks of a failover. */
+export const omitIfFailoverDisabled = <F extends Finding>(flow: ResolvedFlow, findings: ReadonlyArray<F>): ReadonlyArray<F> =>
+  isFailoverDisabled(flow) ? findings.filter(({ code }) => !CATALOG[code].isForFailover) : findings
 
 /**
  * Leaves those warnings out. While `promote` accepts the flow, one note replaces them, and the problems among them stay. The risks
@@ -15,8 +20,7 @@ export const summarizeUnplanned = (
   { file, flow }: FailoverSnapshot,
   findings: ReadonlyArray<JudgedFinding>
 ): ReadonlyArray<JudgedFinding> => {
-  if (flow.isFailoverEnabled) return findings
-  if (isFailoverDisabled(flow)) return findings.filter(({ code }) => !CATALOG[code].isForFailover)
+  if (flow.isFailoverEnabled || isFailoverDisabled(flow)) return omitIfFailoverDisabled(flow, findings)
   const message = `the flow prepares no failover (failover.enabled), so "${flow.target}" is no standby for applications`
   const remedies = [{
     text: "To list what they would lack there",

@@ -28,6 +28,7 @@ import { aboutFlow, type Finding, makeFinding } from "../../flow/findings/findin
 import { hasOtherEnabledFlows } from "../../topics/freshStart.ts"
 import { listTopics } from "../../util/plural.ts"
 import { readReadiness } from "../session/readiness.ts"
+import { omitIfFailoverDisabled } from "../../checks/failover/unplanned.ts"
 
 // What `retire` would leave behind. Without its internal topics, a flow can no longer find the records that it did not mirror.
 
@@ -36,10 +37,12 @@ const findUnpromoted = ({ file, flow, pending }: TopicSnapshot): ReadonlyArray<F
   if (topics.length === 0) return []
   const written = `records that were written to ${listTopics(topics)} since the flow last caught up`
   const message = `${written} will stay on "${flow.source}" only`
+  if (isFailoverDisabled(flow)) {
+    const text = `If "${flow.target}" needs them, stop their producers, and let the flow catch up before you retire it`
+    return [makeFinding("retired-unmirrored", aboutFlow(flow.name), message, { remedies: [{ text }] })]
+  }
   const command = makeCommand("promote", file, { flow: (flow.reverses ?? flow).name, to: flow.target })
-  const remedies = isFailoverDisabled(flow)
-    ? [{ text: `If "${flow.target}" needs them, stop their producers, and let the flow catch up before you retire it` }]
-    : [{ text: `If the clients are to move to "${flow.target}", then before you retire the flow`, command }]
+  const remedies = [{ text: `If the clients are to move to "${flow.target}", then before you retire the flow`, command }]
   return [makeFinding("retired-unpromoted", aboutFlow(flow.name), message, { remedies })]
 }
 
@@ -51,7 +54,7 @@ const readRetireFindings = (config: ResolvedConfig, flow: ResolvedFlow): Effect.
     Effect.scoped(Effect.flatMap(openSession({ config, flow }), (session) => readReadiness(session.reader))),
     {
       onSuccess: ({ findings, snapshot }) =>
-        snapshot.records.size === 0 ? [] : [...findings, ...findUnpromoted(snapshot)],
+        snapshot.records.size === 0 ? [] : [...omitIfFailoverDisabled(flow, findings), ...findUnpromoted(snapshot)],
       onFailure: (error) => [toUncheckedRecords(flow, error)]
     }
   )
