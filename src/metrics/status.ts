@@ -149,6 +149,8 @@ export class FlowStatus extends Schema.Class<FlowStatus>("FlowStatus")({
   isBlockedElsewhere: Schema.optionalKey(Schema.Boolean),
   /** The file has `failover.enabled: false`. `failover` then has only the findings about the copies and the service. */
   isFailoverDisabled: Schema.optionalKey(Schema.Boolean),
+  /** The alias of such a flow's site, if one of its clusters is a site and the other a centre. */
+  site: Schema.optionalKey(Schema.String),
   /** The site of such a flow, while none of its brokers responds. `since` is in ISO 8601. */
   offline: Schema.optionalKey(Schema.Struct({ cluster: Schema.String, since: Schema.String })),
   /** Its site may be going offline or returning, so its state does not make the process unready yet. */
@@ -200,6 +202,17 @@ export interface Readiness {
   readonly reasons: ReadonlyArray<string>
 }
 
+type Flows = StatusInput["flows"]
+
+const listSites = (flows: Flows): ReadonlySet<string> => new Set(flows.flatMap(({ site }) => site ?? []))
+
+/** If more sites have trouble than work, the cause is more likely this process or its file than each of those sites. */
+const omitTroubledSites = (troubled: Flows, flows: Flows): Flows => {
+  const resting = listSites(flows.filter(({ offline, state }) => state !== "running" || offline !== undefined))
+  const working = listSites(flows).difference(resting)
+  return working.size >= listSites(troubled).size ? troubled.filter(({ site }) => site === undefined) : troubled
+}
+
 /**
  * The service is ready if every flow is running in this process, or waits for its site. If no flow runs and several sites seem
  * offline, the fault is more likely this process's network, and a rolling update must not spread it.
@@ -209,7 +222,8 @@ export const readiness = ({ flows }: StatusInput): Readiness => {
   const offline = new Set(flows.flatMap((flow) => flow.offline?.cluster ?? []))
   const isExcusable = offline.size === 1 ||
     flows.some((flow) => flow.offline === undefined && ["running", "blocked"].includes(flow.state))
-  const reasons = stopped.filter((flow) => !isExcusable || (flow.offline === undefined && flow.isSettling !== true))
+  const troubled = stopped.filter((flow) => !isExcusable || (flow.offline === undefined && flow.isSettling !== true))
+  const reasons = omitTroubledSites(troubled, flows)
     .map((flow) => `flow ${flow.name} is ${flow.state}${flow.reason === null ? "" : `: ${flow.reason}`}`)
   return { ready: reasons.length === 0, reasons }
 }

@@ -9,7 +9,7 @@ import type { FlowHandle } from "../flowHandle.ts"
 import type { ReportedFlow } from "./facts.ts"
 
 type SiteHandle = Pick<FlowHandle, "flow" | "metrics" | "state">
-type SiteStatus = Pick<ReportedFlow, "contacts" | "isFailoverDisabled" | "isSettling" | "offline">
+type SiteStatus = Pick<ReportedFlow, "contacts" | "isFailoverDisabled" | "isSettling" | "offline" | "site">
 
 /** A flow is blocked for a while before its site is known to be offline, and after that has returned. */
 const SETTLING_MS = 60_000
@@ -57,7 +57,7 @@ export const checkSites = (
   const sites = listSites(flow, flows)
   metrics.sites(known.map(({ cluster }) => ({ cluster, isSite: sites.includes(cluster) })))
   const offline = findOffline(state, sites)
-  const shown = { contacts, isFailoverDisabled: true }
+  const shown = { contacts, isFailoverDisabled: true, ...sites.length === 1 && { site: sites[0] as string } }
   if (offline !== undefined || describeState(state).state === "running") {
     state.settledAtMs = wallMs
     return { ...shown, ...offline && { offline } }
