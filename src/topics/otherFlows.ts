@@ -51,7 +51,7 @@ export interface OtherFlows extends ControlTopics {
   readonly routes: ReadonlyMap<string, ReadonlyArray<OtherRoute>>
 }
 
-const listRoutes = ({ name, records }: FlowRecords): ReadonlyArray<OtherRoute> => {
+const deriveRoutes = ({ name, records }: FlowRecords): ReadonlyArray<OtherRoute> => {
   const { stateOf } = readCommands(records)
   const mayBePromoted = findEarlierPauses(records)
   const promoted = new Set(
@@ -71,6 +71,15 @@ const listRoutes = ({ name, records }: FlowRecords): ReadonlyArray<OtherRoute> =
     isPromoted: promoted.has(route.sourceId),
     hasOpenCut: cut.has(route.sourceId)
   }))
+}
+
+/** Each flow into a centre asks about all the others, whose records seldom change. */
+const knownRoutes = new WeakMap<FlowRecords, ReadonlyArray<OtherRoute>>()
+
+const listRoutes = (flow: FlowRecords): ReadonlyArray<OtherRoute> => {
+  const routes = knownRoutes.get(flow) ?? deriveRoutes(flow)
+  knownRoutes.set(flow, routes)
+  return routes
 }
 
 export const toOtherFlows = ({ flows, unread }: ControlTopics): OtherFlows => {

@@ -1,5 +1,5 @@
 /**
- * Lets the idle flows of a process list a cluster's topics once for all of them. A centre has topics for each of its sites, so a
+ * Lets the flows of a process list a cluster's topics once for all of them. A centre has topics for each of its sites, so a
  * listing for each flow would cost the square of their number. A digest only tells that something has changed: no decision rests on it.
  */
 import { Deferred, Effect, Option } from "effect"
@@ -30,12 +30,12 @@ export const digestTopics = (cluster: Cluster): Effect.Effect<string, WireError>
       hash("sha1", topics.map(({ id, name, partitions }) => `${name} ${id} ${partitions.length}`).sort().join())
   )
 
-/** Like `digestTopics`, but may return what a client with the same `identity` has seen in the last few seconds. */
-export const digestRecentTopics = Effect.fnUntraced(function*(cluster: Cluster, identity: string) {
+/** Like `digestTopics`, but may return what a client with the same `identity` has seen within `maxAgeMs`, or a few seconds. */
+export const digestRecentTopics = Effect.fnUntraced(function*(cluster: Cluster, identity: string, maxAgeMs: number) {
   const listings = yield* recentListings.current
   const atMs = yield* nowMs
   const recent = listings?.get(identity)
-  if (recent !== undefined && atMs - recent.atMs < MAX_AGE_MS) {
+  if (recent !== undefined && atMs - recent.atMs < Math.min(maxAgeMs, MAX_AGE_MS)) {
     // Flows that started together ask together. The wait is bounded, because only the other flow's connection may be broken.
     const shared = yield* Effect.timeoutOption(Deferred.await(recent.digest), MAX_AGE_MS)
     return Option.isSome(shared) ? shared.value : yield* digestTopics(cluster)

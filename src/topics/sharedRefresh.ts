@@ -3,7 +3,8 @@
  *
  * - A process other than the leader only lists the source's topics. The leader watches the target for all of them, and stores the id
  *   of a target topic that was recreated.
- * - An idle flow only compares the listings of both clusters, which it shares with the other flows of its process.
+ * - A flow with `failover.enabled: false` only compares the listings of both clusters, which it shares with the other flows of its
+ *   process. There may be hundreds, and no standby depends on their checks.
  */
 import { Effect } from "effect"
 import { identifyClient, sourceSettings, targetSettings } from "../config/clients.ts"
@@ -13,6 +14,7 @@ import { CurrentPace } from "../util/pace.ts"
 import type { ConnectedFlow } from "./connectedFlow.ts"
 import { digestRecentTopics, digestTopics } from "./recentListings.ts"
 import { listStoredRoutes } from "../flow/state/routes.ts"
+import { isFailoverDisabled } from "../config/purpose.ts"
 
 /** The leader may be frozen, or have other topics in its file. A refresh also checks what no listing shows, such as loops. */
 const MAX_SKIPPED_MS = 60_000
@@ -37,16 +39,16 @@ export const shareRefresh = (
     (digest) =>
       [digest, ...listStoredRoutes(controlLog.cached(), ["target", "routed"]).map(({ targetId }) => targetId)].join()
   )
-  const describeWhileIdle = Effect.suspend(() =>
+  const describeShared = Effect.suspend(() =>
     Effect.zipWith(
-      digestRecentTopics(source, identifyClient(flow.source, sourceSettings(config, flow))),
-      digestRecentTopics(target, identifyClient(flow.target, targetSettings(config, flow))),
+      digestRecentTopics(source, identifyClient(flow.source, sourceSettings(config, flow)), flow.refreshTopicsIntervalMs),
+      digestRecentTopics(target, identifyClient(flow.target, targetSettings(config, flow)), flow.refreshTopicsIntervalMs),
       (ofSource, ofTarget) => `${ofSource} ${ofTarget}`
     )
   )
-  const describeTopics = CurrentPace.use((pace): Effect.Effect<string | null, WireError> => {
+  const describeTopics = Effect.suspend((): Effect.Effect<string | null, WireError> => {
     if (!isPlain() || controlLog.problem() !== null) return Effect.succeed(null)
-    if (pace.isIdle) return describeWhileIdle
+    if (isFailoverDisabled(flow)) return describeShared
     return leads() ? Effect.succeed(null) : describeAsFollower
   })
   let last: { readonly atMs: number; readonly topics: string } | null = null
