@@ -12,6 +12,10 @@ const CHECK_INTERVAL_MS = 5_000
 /** Fewer records leave little garbage, and with a trickle of records a collection would delay the next one. */
 const MIN_RECORDS = 1_000
 
+/** The start of hundreds of flows leaves much garbage, and mirrors few records. It is collected after a minute without any. */
+const LONG_QUIET_CHECKS = 12
+const LONG_QUIET_GROWTH = 1.25
+
 /** Checks after a collection until memory has reached the level that the load needs. */
 const WARM_UP_CHECKS = 12
 /** The fewest checks between two collections under load: ten minutes. */
@@ -37,7 +41,8 @@ export const releaseIdleMemory = Effect.fnUntraced(function*(
   // The counts of mirrored records at the previous check, and at the last collection.
   let before: number | null = null
   let collectedAt = Number.NEGATIVE_INFINITY
-  let checks = 0
+  let [checks, quietChecks] = [0, 0]
+  let collectedBytes = resident()
   let baselineBytes = Number.POSITIVE_INFINITY
   while (true) {
     yield* Effect.sleep(CHECK_INTERVAL_MS)
@@ -46,11 +51,14 @@ export const releaseIdleMemory = Effect.fnUntraced(function*(
     if (++checks === WARM_UP_CHECKS) baselineBytes = resident()
     // The count falls when a reload stops a flow, which leaves garbage too.
     if (now < (before ?? 0)) collectedAt = Number.NEGATIVE_INFINITY
-    const isQuiet = now === before && now - collectedAt >= MIN_RECORDS
+    quietChecks = now === before ? quietChecks + 1 : 0
+    const isQuiet = (quietChecks > 0 && now - collectedAt >= MIN_RECORDS) ||
+      (quietChecks === LONG_QUIET_CHECKS && resident() > LONG_QUIET_GROWTH * collectedBytes)
     const hasGrown = (): boolean => checks >= CHECKS_UNDER_LOAD && resident() >= baselineBytes + GROWN_BYTES
     if (isQuiet || hasGrown()) {
       collect()
       collectedAt = now
+      collectedBytes = resident()
       checks = 0
       baselineBytes = Number.POSITIVE_INFINITY
     }

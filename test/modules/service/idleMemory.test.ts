@@ -29,6 +29,23 @@ describe("releasing idle memory", () => {
       assert.strictEqual(yield* afterChecks(3), 4, "the new flow counts from 0")
     }))
 
+  it.effect("collects the garbage of a long start with few records, once they have ended", () =>
+    Effect.gen(function*() {
+      let [mirrored, resident, collected] = [0, 200e6, 0]
+      const collect = () => collected++
+      yield* Effect.forkChild(releaseIdleMemory({ mirrored: () => mirrored, resident: () => resident, collect }))
+      yield* TestClock.adjust("20 seconds")
+      mirrored = 600
+      resident = 800e6
+      yield* TestClock.adjust("30 seconds")
+      assert.strictEqual(collected, 1, "only the collection before the first record")
+      yield* TestClock.adjust("1 minute")
+      assert.strictEqual(collected, 2)
+      mirrored++
+      yield* TestClock.adjust("5 minutes")
+      assert.strictEqual(collected, 2, "the process has not grown since")
+    }))
+
   it.effect("under constant load, collects garbage rarely, and only after the process has grown considerably", () =>
     Effect.gen(function*() {
       let mirrored = 0
