@@ -88,7 +88,7 @@ interface FindingDetails extends FindingTraits, Partial<Alarm> {
   readonly isStanding?: true
   /** A risk that leaves a running flow ready. Under `failover.strict` it still stops a command. */
   readonly leavesReady?: true
-  /** Such a risk that needs no attention before a failover, so it makes no headline either. */
+  /** With `leavesReady`: the risk needs no attention before a failover, so neither an alert nor a headline names it. */
   readonly raisesNoAlert?: true
   /** The service's failover check never reports it. */
   readonly isOnlyInCommands?: true

@@ -3,8 +3,8 @@
  * records under a key of its own. The highest version counts, and within it the first in the log. With one shared key,
  * compaction would keep the loser.
  *
- * A version holds every record that any command has ordered, so older versions can be deleted. Its records override plain
- * ones with the same key, which are part of the stored format: commands write both, and earlier releases stored only those. Pure.
+ * A version holds every record that any command has ordered, so older versions can be deleted. A command also writes each of its
+ * records under that record's own key, which is all that earlier releases stored. Where both exist, the version counts. Pure.
  */
 import { Schema } from "effect"
 import { type ControlRecord, type ControlRecords, defineKind, untilDeleted } from "./recordKind.ts"

@@ -107,7 +107,10 @@ const PROBE_TOPIC = toLiteral(TOPIC_RESOURCE, "-onceover-has-no-acl")
 const allowsDelete = (operations: unknown): boolean =>
   typeof operations === "number" && allows(operations, toOperation("DELETE"))
 
-/** If not, no topic is open to everyone: either the cluster is closed by default, or an ACL for the name * covers them all. */
+/**
+ * Whether the mirror may delete a topic that has no ACL of its own. If it may not, no topic is open to everyone: either the cluster
+ * is closed by default, or an ACL for the name * covers them all.
+ */
 const mayDeleteAnyTopic = (cluster: Cluster) =>
   Effect.map(
     readTopicOperations(cluster, [PROBE_TOPIC.resourceName], { includesMissing: true }),
