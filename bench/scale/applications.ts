@@ -8,6 +8,8 @@ import { openLoader } from "../../test/kit/loader.ts"
 import { VALUE_BYTES } from "../records.ts"
 import { type Deployment, PARTITIONS_PER_TOPIC } from "./deployment.ts"
 import { offsetOfRecord, WEEK_RECORDS } from "./history.ts"
+import { coordinatorOf } from "../../src/kafka/admin/describeGroups.ts"
+import { consumerGroupHeartbeat } from "../../src/kafka/wire/messages/consumerGroupHeartbeat.ts"
 
 const TICK_MS = 100
 const TICKS_PER_RECORD = 10
@@ -50,8 +52,22 @@ export class Applications {
     times.push(performance.now())
   }
 
+  /** `promote --wait` cannot see the consumers of a group that none has ever joined, and would wait for their silence. */
+  async #joinAndLeave(topic: string): Promise<void> {
+    const { client } = this.#deployment.source
+    const member = { groupId: groupOf(topic), memberId: "reader" }
+    const joining = { memberEpoch: 0, rebalanceTimeoutMs: 60_000, subscribedTopicNames: [topic], topicPartitions: [] }
+    for (const step of [joining, { memberEpoch: -1 }]) {
+      const heartbeat = client.request(coordinatorOf(member.groupId), consumerGroupHeartbeat, { ...member, ...step })
+      const { errorCode, errorMessage } = await Effect.runPromise(heartbeat)
+      if (errorCode !== 0) throw new Error(`${member.groupId}: error ${errorCode}, ${errorMessage}`)
+    }
+  }
+
   async createGroups(): Promise<void> {
-    await Promise.all(this.#deployment.topics.map((topic) => this.#commit(topic)))
+    const { topics } = this.#deployment
+    await Promise.all(topics.map((topic) => this.#commit(topic)))
+    await Promise.all(topics.map((topic) => this.#joinAndLeave(topic)))
   }
 
   /** For each group, the seconds for which the target has lacked one of its commits. */
