@@ -94,7 +94,8 @@ const renderTopics = ({ topics }: Flow, detail: Detail): string => {
 
 /** A denied request can end the check before it lists the missing ACLs. */
 const lacksAcls = ({ rights, runFindings }: Flow): boolean =>
-  rights.length > 0 || listStopping(runFindings).some(({ cause, code }) => code === "acl-missing" || isDenialCode(cause?.errorCode))
+  rights.length > 0 ||
+  listStopping(runFindings).some(({ cause, code }) => code === "acl-missing" || isDenialCode(cause?.errorCode))
 
 const adviseOnAcls = (flow: Flow): ReadonlyArray<string> => {
   if (!lacksAcls(flow)) return []

@@ -86,7 +86,9 @@ export const findMergedTargets = Effect.fnUntraced(function*(
   const departed = Map.groupBy(listDeparted(records, managed), ({ name }) => name)
   const named = new Set(listChosenRoutes(records).map((route) => route.target))
   const history = readHistory(records)
-  const owners = named.size === 0 ? [] : [records, ...otherFlows.flows.map((other) => other.records)].map(indexOwnership)
+  const owners = named.size === 0
+    ? []
+    : [records, ...otherFlows.flows.map((other) => other.records)].map(indexOwnership)
   const candidates = byTarget.keys().filter((name) =>
     named.has(name) || departed.has(name) || history.targetName(name).mergedId !== undefined ||
     listWriters(name).length > 0

@@ -41,8 +41,16 @@ export const shareRefresh = (
   )
   const describeShared = Effect.suspend(() =>
     Effect.zipWith(
-      digestRecentTopics(source, identifyClient(flow.source, sourceSettings(config, flow)), flow.refreshTopicsIntervalMs),
-      digestRecentTopics(target, identifyClient(flow.target, targetSettings(config, flow)), flow.refreshTopicsIntervalMs),
+      digestRecentTopics(
+        source,
+        identifyClient(flow.source, sourceSettings(config, flow)),
+        flow.refreshTopicsIntervalMs
+      ),
+      digestRecentTopics(
+        target,
+        identifyClient(flow.target, targetSettings(config, flow)),
+        flow.refreshTopicsIntervalMs
+      ),
       (ofSource, ofTarget) => `${ofSource} ${ofTarget}`
     )
   )

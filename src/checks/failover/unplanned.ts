@@ -9,8 +9,10 @@ import type { FailoverSnapshot } from "./snapshot.ts"
 import type { ResolvedFlow } from "../../config/types.ts"
 
 /** With `failover.enabled: false`, nothing speaks of a failover. */
-export const omitIfFailoverDisabled = <F extends Finding>(flow: ResolvedFlow, findings: ReadonlyArray<F>): ReadonlyArray<F> =>
-  isFailoverDisabled(flow) ? findings.filter(({ code }) => !CATALOG[code].isForFailover) : findings
+export const omitIfFailoverDisabled = <F extends Finding>(
+  flow: ResolvedFlow,
+  findings: ReadonlyArray<F>
+): ReadonlyArray<F> => isFailoverDisabled(flow) ? findings.filter(({ code }) => !CATALOG[code].isForFailover) : findings
 
 /**
  * Leaves those warnings out. While `promote` accepts the flow, one note replaces them, and the problems among them stay. The risks

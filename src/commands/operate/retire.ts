@@ -42,7 +42,10 @@ const findUnpromoted = ({ file, flow, pending }: TopicSnapshot): ReadonlyArray<F
     return [makeFinding("retired-unmirrored", aboutFlow(flow.name), message, { remedies: [{ text }] })]
   }
   const command = makeCommand("promote", file, { flow: (flow.reverses ?? flow).name, to: flow.target })
-  const remedies = [{ text: `If the clients are to move to "${flow.target}", then before you retire the flow`, command }]
+  const remedies = [{
+    text: `If the clients are to move to "${flow.target}", then before you retire the flow`,
+    command
+  }]
   return [makeFinding("retired-unpromoted", aboutFlow(flow.name), message, { remedies })]
 }
 

@@ -78,7 +78,9 @@ export const judgeUnmovedGroup = (oracle: Oracle, command: Invocation, group: st
 
 /** The findings that may stand for missing records. Without a fault, only a replay keeps `promote` from comparing a copy. */
 export const listComparisonCodes = (oracle: Oracle, command: Invocation): ReadonlyArray<FindingCode> =>
-  command.isUndisturbed && !oracle.had("replay") && !oracle.mayAwaitReplay ? ["differences"] : ["differences", "not-compared"]
+  command.isUndisturbed && !oracle.had("replay") && !oracle.mayAwaitReplay
+    ? ["differences"]
+    : ["differences", "not-compared"]
 
 export const judgeTopic = (oracle: Oracle, command: Invocation): void => {
   const { route, sources, targets } = oracle

@@ -56,8 +56,9 @@ export const expectGaps = (world: World, command: Invocation): () => void => {
     for (const oracle of known.filter(({ route }) => command.lists(route))) {
       const { fail, route } = oracle
       if (command.names(route, route.topic, "source-gap")) continue
-      if (!command.names(route, route.topic, "source-gap-passed")) fail(13, "promote --force forgot a loss", route.topic)
-      else if (blocked.includes(oracle) && blocksAtGaps(world)) {
+      if (!command.names(route, route.topic, "source-gap-passed")) {
+        fail(13, "promote --force forgot a loss", route.topic)
+      } else if (blocked.includes(oracle) && blocksAtGaps(world)) {
         fail(13, "the flow accepted a gap that had blocked it", route.topic)
       }
     }

@@ -136,7 +136,10 @@ test("a process is not ready if the centre is down, if it reaches no site, or if
   assertReady(withOneBlocked)
   assert.match(listHeadlines(withOneBlocked).join(), /^sales-north: /)
   south.append("sales", 0, [{ value: "x".repeat(3_000_000) }])
-  assert.match(readiness(yield* watch(75)).reasons.join("\n"), /^flow sales-north is blocked[^]*^flow sales-south is blocked/m)
+  assert.match(
+    readiness(yield* watch(75)).reasons.join("\n"),
+    /^flow sales-north is blocked[^]*^flow sales-south is blocked/m
+  )
 })
 
 test("with a single site, a process is ready without that site, but not without the centre", function*() {

@@ -1,0 +1,31 @@
+/**
+ * Spreads the starts of many flows over time. Hundreds that start at once overload the process, so that all of them start late, and
+ * their timeouts add more work. No start waits for another one's clusters, because those may be offline.
+ */
+import { Effect, type Scope, Semaphore } from "effect"
+import { nowMs } from "../kafka/wire/retry.ts"
+
+const STARTS_AT_ONCE = 8
+const TICK_MS = 500
+/** A timer that fires later than this shows that the event loop has no time to spare. */
+const MAX_LATENESS_MS = 10
+/** A process that mirrors backlogs never has spare time. */
+const MAX_TICKS = 10
+
+const awaitSpareTime = Effect.gen(function*() {
+  for (let tick = 0; tick < MAX_TICKS; tick++) {
+    const dueMs = (yield* nowMs) + TICK_MS
+    yield* Effect.sleep(TICK_MS)
+    if ((yield* nowMs) - dueMs <= MAX_LATENESS_MS) return
+  }
+})
+
+/** Returns the effect that waits until one more flow may start. */
+export const makeStartTurns: Effect.Effect<Effect.Effect<void>, never, Scope.Scope> = Effect.map(
+  Effect.scope,
+  (scope) => {
+    const turns = Semaphore.makeUnsafe(STARTS_AT_ONCE)
+    const passOn = Effect.forkIn(Effect.andThen(awaitSpareTime, turns.release(1)), scope)
+    return Effect.uninterruptibleMask((restore) => Effect.asVoid(Effect.andThen(restore(turns.take(1)), passOn)))
+  }
+)

@@ -1,0 +1,40 @@
+import { assert, it } from "@effect/vitest"
+import { Clock, Duration, Effect, Fiber } from "effect"
+import { TestClock } from "effect/testing"
+import { makeStartTurns } from "../../../src/service/startTurns.ts"
+
+/** Starts 24 flows, none of which ever finishes its start. Each timer fires `lateMs` late. */
+const startFlows = Effect.fnUntraced(function*(lateMs: number) {
+  const clock = yield* Clock.clockWith(Effect.succeed)
+  const late = Object.assign(Object.create(clock), {
+    sleep: (duration) => clock.sleep(Duration.sum(duration, Duration.millis(lateMs)))
+  })
+  const awaitTurn = yield* makeStartTurns
+  let started = 0
+  const start = Effect.andThen(Effect.map(awaitTurn, () => started++), Effect.never)
+  const fibers = yield* Effect.forEach(
+    Array.from({ length: 24 }),
+    () => Effect.forkScoped(Effect.provideService(start, Clock.Clock, late))
+  )
+  return { fibers, countAfter: (ms: number) => Effect.map(TestClock.adjust(ms), () => started) }
+})
+
+it.effect("the first flows start at once, and the others do not wait for them", () =>
+  Effect.gen(function*() {
+    const { countAfter } = yield* startFlows(0)
+    assert.deepStrictEqual([yield* countAfter(0), yield* countAfter(600), yield* countAfter(600)], [8, 16, 24])
+  }))
+
+it.effect("a process without spare time starts its flows more slowly, but starts them all", () =>
+  Effect.gen(function*() {
+    const { countAfter } = yield* startFlows(100)
+    assert.deepStrictEqual([yield* countAfter(5_000), yield* countAfter(2_000), yield* countAfter(6_000)], [8, 16, 24])
+  }))
+
+it.effect("a flow that is stopped while it waits takes no turn", () =>
+  Effect.gen(function*() {
+    const { countAfter, fibers } = yield* startFlows(0)
+    yield* countAfter(0)
+    yield* Fiber.interruptAll(fibers.slice(8, 16))
+    assert.strictEqual(yield* countAfter(600), 16)
+  }))
