@@ -171,7 +171,7 @@ test("check --flow needs only that flow's clusters", function*() {
 test("retire says nothing about a failover to a site that still responds", function*() {
   const { centre, file } = yield* makeRetailer("consumer")
   yield* centre.consumeThrough("pricing", "prices", "p")
-  yield* runProgram(["run", file, "--until-caught-up"], 0)
+  yield* Effect.scoped(Effect.flatMap(startProcess(file), ({ watch }) => watch(30)))
   const content = parse(readFileSync(file, "utf8"))
   for (const flow of content.flows) flow.enabled = !flow.name.endsWith("-north")
   writeFileSync(file, stringify(content))
