@@ -129,25 +129,31 @@ itVirtual("a flow is not idle while a second process could take over", () =>
     assert.isAbove((yield* listRequests(world)).length, 4 * alone.length)
   }))
 
-itVirtual("idle flows list a cluster's topics once for all of them", () =>
-  Effect.gen(function*() {
-    const countListings = Effect.fnUntraced(function*(count: number) {
-      const world = yield* makeFlowWorld({ ...COLLECTING, topics: ["shop0"] })
-      const names = Array.from({ length: count }, (_, n) => `shop${n}`)
-      for (const name of names) world.east.createTopic(name)
-      const toFlow = (name: string) => ({
-        ...COLLECTING,
-        name,
-        "group.id": name,
-        source: "east",
-        target: "west",
-        topics: [name]
-      })
-      yield* world.runAs({}, { others: names.slice(1).map(toFlow) })
-      yield* Effect.sleep("2 minutes")
-      const requests = yield* listRequests(world)
-      return requests.filter(({ apiName, request }) => apiName === "Metadata" && request.topics === null).length
-    }, Effect.scoped)
-    // Config sync and other tasks list the topics too, but much less often than a refresh.
-    assert.isBelow(yield* countListings(8), 4 * (yield* countListings(1)))
-  }))
+itVirtual(
+  "flows list a cluster's topics once for all of them, whether they are idle or busy",
+  () =>
+    Effect.gen(function*() {
+      const countListings = Effect.fnUntraced(function*(count: number, isBusy = false) {
+        const world = yield* makeFlowWorld({ ...COLLECTING, topics: ["shop0"] })
+        const names = Array.from({ length: count }, (_, n) => `shop${n}`)
+        for (const name of names) world.east.createTopic(name)
+        const toFlow = (name: string) => ({
+          ...COLLECTING,
+          name,
+          "group.id": name,
+          source: "east",
+          target: "west",
+          topics: [name]
+        })
+        yield* world.runAs({}, { others: names.slice(1).map(toFlow) })
+        const sell = Effect.sync(() => names.forEach((name) => world.append(name, 0, "a")))
+        if (isBusy) yield* Effect.forkScoped(Effect.forever(Effect.delay(sell, "10 seconds")))
+        yield* Effect.sleep("2 minutes")
+        const requests = yield* listRequests(world)
+        return requests.filter(({ apiName, request }) => apiName === "Metadata" && request.topics === null).length
+      }, Effect.scoped)
+      // Config sync and other tasks list the topics too, but much less often than a refresh.
+      assert.isBelow(yield* countListings(8), 4 * (yield* countListings(1)))
+      assert.isBelow(yield* countListings(8, true), 4 * (yield* countListings(1, true)))
+    })
+)

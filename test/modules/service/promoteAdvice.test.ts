@@ -40,7 +40,7 @@ describe.each<[string, Plain, boolean]>([
     Effect.gen(function*() {
       const world = yield* mirrorOnce(settings)
       const report = yield* retireFlow(yield* world.config({}), { command: "retire", flow: "flow", yes: false })
-      assertAdvice(report.findingDetails, "retired-unpromoted")
+      assertAdvice(report.findingDetails, isNamed ? "retired-unpromoted" : "retired-unmirrored")
     }))
 
   itVirtual("when a new group is to skip its backlog", () =>

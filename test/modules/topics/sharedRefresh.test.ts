@@ -17,7 +17,8 @@ it.live("a process that does not lead refreshes its topics after a change, a fai
       const clusters = { source, target, targetAdmin: target, sourceId: "east", targetId: "west" }
       let [leads, fails] = [false, false]
       const whole = Effect.suspend(() => fails ? Effect.fail(new ProtocolError({ what: "no" })) : Effect.succeed(true))
-      const refresh = shareRefresh({ clusters, controlLog }, whole, { isPlain: () => true, leads: () => leads })
+      const flow = { control: { writtenFailoverEnabled: null } }
+      const refresh = shareRefresh({ clusters, controlLog, flow }, whole, { isPlain: () => true, leads: () => leads })
       const twice = Effect.all([refresh, refresh])
       const assertOnce = (what: string) => Effect.map(twice, (ran) => assert.deepStrictEqual(ran, [true, false], what))
 
