@@ -190,7 +190,9 @@ export class SharePacer {
     const isBrief = portion.isPartial || isPrefetch || (isHolding && (this.#hasBacklog || this.isAtLockLimit(nowMs)))
     // The protocol takes whole milliseconds.
     const maxWaitMs = isBrief ? 0 : Math.ceil(Math.min(demand.maxWaitMs, longest))
-    const wantedBytes = Math.min(this.fetchSize.of(demand.maxBytes), options.maxFetchBytes())
+    const mostBytes = options.maxFetchBytes()
+    // A timeout must shrink the size that was really requested.
+    const wantedBytes = Math.min(this.fetchSize.of(Math.min(demand.maxBytes, mostBytes)), mostBytes)
     return { ...occasion, isBrief, maxWaitMs, wantedBytes, requestedAtMs: nowMs }
   }
 

@@ -10,6 +10,7 @@ import { FetchSizeOnTimeout } from "../../../src/kafka/wire/client/fetchSize.ts"
 import { FakeMembership } from "../kafka/group/fakeMembership.ts"
 import { passing } from "../../kit/passing.ts"
 import { makeFlowWorld } from "./flowWorld.ts"
+import { MemoryBudget, ProcessBudget } from "../../../src/util/memoryBudget.ts"
 
 const maxBytes = 800_000
 const RECORDS = 20
@@ -90,8 +91,12 @@ describe("over a slow link, records are fetched", () => {
 })
 
 describe("a flow's request.timeout.ms", () => {
-  it.live.each(["share", "consumer"])("is the timeout for a response (%s)", (mode) =>
+  const cases = ["share", "consumer"].flatMap((mode) => [0, 200].map((otherLanes) => ({ mode, otherLanes })))
+
+  it.live.each(cases)("is the timeout for a response ($mode, beside $otherLanes lanes)", ({ mode, otherLanes }) =>
     Effect.gen(function*() {
+      const budget = new MemoryBudget()
+      for (let n = 0; n < otherLanes; n++) budget.open()
       const world = yield* makeFlowWorld({ "group.protocol": mode, "consumer.override.request.timeout.ms": 2_000 })
       world.east.createTopic("orders")
       world.append("orders", 0, "a")
@@ -102,7 +107,7 @@ describe("a flow's request.timeout.ms", () => {
         // Within the default timeout.
         return asked.length === 1 ? { kind: "delay", requestMs: 0, responseMs: 15_000 } : null
       })
-      yield* world.run
+      yield* Effect.provideService(world.run, ProcessBudget, budget)
       yield* world.until("a second fetch", () => asked.length > 1)
       assert.isBelow(asked[1] ?? Infinity, asked[0] ?? 0)
     }))
