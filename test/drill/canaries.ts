@@ -215,7 +215,8 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
     invariant: 13,
     file: "progress/gaps/gapPolicy.ts",
     find: /yield\* this\.#decide\(open\)/,
-    replace: "yield* store.write(open.map((gap) => planGap({ ...gap, isAccepted: true })))",
+    replace:
+      "yield* this.#blocking.size > 0 ? this.#decide(open) : store.write(open.map((gap) => planGap({ ...gap, isAccepted: true })))",
     script: "loss-outlives-restart-and-source"
   },
   "forces-without-the-findings": {
