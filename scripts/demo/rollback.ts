@@ -2,7 +2,7 @@
  * Follows one KIP-1289 transaction through the embedded broker's state: its copies in the logs, and its acknowledgements in the share
  * group. No request of Kafka's shows the state of a single record.
  */
-import { abortedBetween, batchesBetween } from "../../test/kit/embedded/model/partitionLog.ts"
+import { abortedBetween, batchesBetween, isReadable } from "../../test/kit/embedded/model/partitionLog.ts"
 import { sharePartitionKey } from "../../test/kit/embedded/model/shareGroup.ts"
 import { ack } from "../../test/kit/embedded/model/sharePartition.ts"
 import type { ClusterState } from "../../test/kit/embedded/model/state.ts"
@@ -20,12 +20,15 @@ const nameRecord = ({ offset, partition, topic }: Pick<AuditRecord, "offset" | "
 
 /** The source records that the transaction has accepted. The broker goes on updating each `cell`. */
 const listPending = (state: ClusterState, { producerEpoch, producerId }: CommitRequest) =>
-  listPartitions(state, SOURCE_TOPICS).flatMap(({ partition, topic, topicId }) => {
+  listPartitions(state, SOURCE_TOPICS).flatMap(({ log, partition, topic, topicId }) => {
     const shared = state.shareGroups.get(GROUP)?.partitions.get(sharePartitionKey(topicId, partition))
     return shared?.cells.flatMap((cell, index) => {
       const { deliveries, staged } = cell
       if (staged?.producerId !== producerId || staged.epoch !== producerEpoch || staged.type !== ack.accept) return []
-      return { name: nameRecord({ topic, partition, offset: shared.start + index }), cell, deliveries }
+      const offset = shared.start + index
+      // A lane also accepts the markers and the aborted records between its records.
+      if (!batchesBetween(log, offset, offset).some((batch) => isReadable(log, batch))) return []
+      return { name: nameRecord({ topic, partition, offset }), cell, deliveries }
     }) ?? []
   })
 

@@ -116,6 +116,10 @@ export const bytesOf = (batches: ReadonlyArray<StoredBatch>): Buffer => {
 export const abortedBetween = (log: Log, from: number, to: number): ReadonlyArray<AbortedTransaction> =>
   log.aborted.filter((aborted) => aborted.lastOffset >= from && aborted.firstOffset < to)
 
+/** False for a marker, and for the records of an aborted transaction. */
+export const isReadable = (log: Log, { base, last, view }: StoredBatch): boolean =>
+  !view.isControl && !abortedBetween(log, base, last + 1).some(({ producerId }) => producerId === view.producerId)
+
 export interface AppendOptions {
   readonly leaderEpoch: number
   readonly nowMs: number
