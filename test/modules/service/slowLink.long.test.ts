@@ -93,22 +93,25 @@ describe("over a slow link, records are fetched", () => {
 describe("a flow's request.timeout.ms", () => {
   const cases = ["share", "consumer"].flatMap((mode) => [0, 200].map((otherLanes) => ({ mode, otherLanes })))
 
-  it.live.each(cases)("is the timeout for a response ($mode, beside $otherLanes lanes)", ({ mode, otherLanes }) =>
-    Effect.gen(function*() {
-      const budget = new MemoryBudget()
-      for (let n = 0; n < otherLanes; n++) budget.open()
-      const world = yield* makeFlowWorld({ "group.protocol": mode, "consumer.override.request.timeout.ms": 2_000 })
-      world.east.createTopic("orders")
-      world.append("orders", 0, "a")
-      const asked: Array<number> = []
-      world.east.faults(({ apiName, request }) => {
-        if (apiName !== "Fetch" && apiName !== "ShareFetch") return null
-        asked.push((request as { maxBytes: number }).maxBytes)
-        // Within the default timeout.
-        return asked.length === 1 ? { kind: "delay", requestMs: 0, responseMs: 15_000 } : null
+  it.live.each(cases)(
+    "is the timeout for a response ($mode, beside $otherLanes lanes)",
+    ({ mode, otherLanes }) =>
+      Effect.gen(function*() {
+        const budget = new MemoryBudget()
+        for (let n = 0; n < otherLanes; n++) budget.open()
+        const world = yield* makeFlowWorld({ "group.protocol": mode, "consumer.override.request.timeout.ms": 2_000 })
+        world.east.createTopic("orders")
+        world.append("orders", 0, "a")
+        const asked: Array<number> = []
+        world.east.faults(({ apiName, request }) => {
+          if (apiName !== "Fetch" && apiName !== "ShareFetch") return null
+          asked.push((request as { maxBytes: number }).maxBytes)
+          // Within the default timeout.
+          return asked.length === 1 ? { kind: "delay", requestMs: 0, responseMs: 15_000 } : null
+        })
+        yield* Effect.provideService(world.run, ProcessBudget, budget)
+        yield* world.until("a second fetch", () => asked.length > 1)
+        assert.isBelow(asked[1] ?? Infinity, asked[0] ?? 0)
       })
-      yield* Effect.provideService(world.run, ProcessBudget, budget)
-      yield* world.until("a second fetch", () => asked.length > 1)
-      assert.isBelow(asked[1] ?? Infinity, asked[0] ?? 0)
-    }))
+  )
 })

@@ -9,6 +9,7 @@ import { runService } from "../../../../src/service/service.ts"
 import type { Plain } from "../../../kit/configFile.ts"
 import { until } from "../../../kit/until.ts"
 import { type FlowWorld, makeFlowWorld } from "../../service/flowWorld.ts"
+import { isReadable } from "../../../kit/embedded/model/partitionLog.ts"
 
 export const DEAD_LETTERS = { "errors.deadletterqueue.topic.name": "dead" }
 
@@ -34,9 +35,11 @@ export const verify = (world: FlowWorld, flow: Plain = {}) =>
     return { equal, flow: first, partition: first?.partitions[0] }
   })
 
-/** The records of a target partition, in order. */
-export const readTarget = ({ west }: FlowWorld, topic: string, partition = 0) =>
-  west.log(topic, partition).batches.flatMap(({ view }) => view.isControl ? [] : decodeRecords(view))
+/** The records of a target partition, in order. A lane may abort a transaction at any time, for example on a busy machine. */
+export const readTarget = ({ west }: FlowWorld, topic: string, partition = 0) => {
+  const log = west.log(topic, partition)
+  return log.batches.flatMap((batch) => isReadable(log, batch) ? decodeRecords(batch.view) : [])
+}
 
 export const readValues = (world: FlowWorld) => readTarget(world, "east.orders").map(({ value }) => String(value))
 
