@@ -2,7 +2,8 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import fc from "fast-check"
 import { checkService, promote, verify } from "../../../../src/index.ts"
-import { DEAD_LETTERS, makeOrdersWorld, readTarget, serveFlow } from "./world.ts"
+import { decodeRecords } from "../../../../src/kafka/wire/batch/records.ts"
+import { DEAD_LETTERS, makeOrdersWorld, serveFlow } from "./world.ts"
 
 const PLANTED = "41115555"
 const HASH_SECRET = "the-key-of-the-hash"
@@ -57,8 +58,11 @@ describe.concurrent("a secret in a field that keep does not list", () => {
           const verified = yield* verify(config)
           assert.isTrue(verified.equal)
           const reports = [verified, yield* checkService(config), yield* promote(config, { dryRun: true })]
-          const onTarget = [...world.west.state.topics].flatMap(([topic, { partitions }]) =>
-            partitions.flatMap((_, partition) => readTarget(world, topic, partition))
+          // Aborted records count too, because a consumer may read them.
+          const onTarget = [...world.west.state.topics.values()].flatMap(({ partitions }) =>
+            partitions.flatMap(({ log }) =>
+              log.batches.flatMap(({ view }) => view.isControl ? [] : decodeRecords(view))
+            )
           ).flatMap(({ headers, key, value }) => [key, value, ...headers.map((header) => header.value)])
           const everything = [...onTarget, ...service.lines, yield* service.readRoutes, JSON.stringify(reports)].join(
             "\n"
