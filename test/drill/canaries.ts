@@ -219,6 +219,13 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
       "yield* this.#blocking.size > 0 ? this.#decide(open) : store.write(open.map((gap) => planGap({ ...gap, isAccepted: true })))",
     script: "loss-outlives-restart-and-source"
   },
+  "accepts-a-gap-at-once": {
+    invariant: 13,
+    file: "progress/gaps/gapPolicy.ts",
+    find: /this\.#options\.flow\.onSourceGap === "continue"/,
+    replace: "true",
+    script: "loss-outlives-restart-and-source"
+  },
   "forces-without-the-findings": {
     invariant: 13,
     file: "commands/promote/serviceVerdict.ts",

@@ -46,6 +46,14 @@ export const judgeBlockedPartitions = (world: World): void => {
   }
 }
 
+/** A flow with equal offsets accepts such a loss by itself, because it cannot set `on.source.gap`. */
+const hasPassedCertainLoss = ({ hasEqualOffsets, route }: Oracle, command: Invocation): boolean =>
+  !hasEqualOffsets &&
+  command.findings(route).some(({ code, message, subject }) =>
+    code === "source-gap-passed" && subject.name === route.topic &&
+    message.includes("before the flow had read them all")
+  )
+
 /** Call it before a `promote --force`, and call the result when that has reached the target and ended. */
 export const expectGaps = (world: World, command: Invocation): () => void => {
   const wasBlocked = ({ sources }: Oracle): boolean => sources.some((log) => world.standby.writtenAtBlock.has(log))
@@ -58,8 +66,8 @@ export const expectGaps = (world: World, command: Invocation): () => void => {
       if (command.names(route, route.topic, "source-gap")) continue
       if (!command.names(route, route.topic, "source-gap-passed")) {
         fail(13, "promote --force forgot a loss", route.topic)
-      } else if (blocked.includes(oracle) && blocksAtGaps(world)) {
-        fail(13, "the flow accepted a gap that had blocked it", route.topic)
+      } else if (blocksAtGaps(world) && (blocked.includes(oracle) || hasPassedCertainLoss(oracle, command))) {
+        fail(13, "the flow accepted a gap that must block it", route.topic)
       }
     }
   }
