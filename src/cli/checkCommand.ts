@@ -16,7 +16,7 @@ import { pointToReference, renderFindings } from "./findingLines.ts"
 import { guaranteeLines } from "./guaranteeLines.ts"
 import { indent, table } from "./table.ts"
 import { listStopping } from "../flow/findings/verdict.ts"
-import { isDenialCode } from "../kafka/wire/denied.ts"
+import { kafkaError } from "../kafka/wire/protocol/kafkaErrors.ts"
 
 export interface CheckArgs {
   readonly file: string
@@ -95,7 +95,9 @@ const renderTopics = ({ topics }: Flow, detail: Detail): string => {
 /** A denied request can end the check before it lists the missing ACLs. */
 const lacksAcls = ({ rights, runFindings }: Flow): boolean =>
   rights.length > 0 ||
-  listStopping(runFindings).some(({ cause, code }) => code === "acl-missing" || isDenialCode(cause?.errorCode))
+  listStopping(runFindings).some(({ cause, code }) =>
+    code === "acl-missing" || (cause?.errorCode !== undefined && kafkaError(cause.errorCode).class === "authorization")
+  )
 
 const adviseOnAcls = (flow: Flow): ReadonlyArray<string> => {
   if (!lacksAcls(flow)) return []

@@ -8,6 +8,7 @@
  */
 import { Effect } from "effect"
 import { identifyClient, sourceSettings, targetSettings } from "../config/clients.ts"
+import type { Cluster } from "../kafka/wire/cluster.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { nowMs } from "../kafka/wire/retry.ts"
 import { CurrentPace } from "../util/pace.ts"
@@ -39,18 +40,12 @@ export const shareRefresh = (
     (digest) =>
       [digest, ...listStoredRoutes(controlLog.cached(), ["target", "routed"]).map(({ targetId }) => targetId)].join()
   )
+  const digestShared = (cluster: Cluster, identity: string) =>
+    digestRecentTopics(cluster, identity, flow.refreshTopicsIntervalMs)
   const describeShared = Effect.suspend(() =>
     Effect.zipWith(
-      digestRecentTopics(
-        source,
-        identifyClient(flow.source, sourceSettings(config, flow)),
-        flow.refreshTopicsIntervalMs
-      ),
-      digestRecentTopics(
-        target,
-        identifyClient(flow.target, targetSettings(config, flow)),
-        flow.refreshTopicsIntervalMs
-      ),
+      digestShared(source, identifyClient(flow.source, sourceSettings(config, flow))),
+      digestShared(target, identifyClient(flow.target, targetSettings(config, flow))),
       (ofSource, ofTarget) => `${ofSource} ${ofTarget}`
     )
   )

@@ -22,7 +22,8 @@ export const summarizeUnplanned = (
   { file, flow }: FailoverSnapshot,
   findings: ReadonlyArray<JudgedFinding>
 ): ReadonlyArray<JudgedFinding> => {
-  if (flow.isFailoverEnabled || isFailoverDisabled(flow)) return omitIfFailoverDisabled(flow, findings)
+  if (flow.isFailoverEnabled) return findings
+  if (isFailoverDisabled(flow)) return omitIfFailoverDisabled(flow, findings)
   const message = `the flow prepares no failover (failover.enabled), so "${flow.target}" is no standby for applications`
   const remedies = [{
     text: "To list what they would lack there",

@@ -20,8 +20,6 @@ const RESOURCES: ReadonlyMap<number, string> = new Map([
   [Code.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, "transactional id"]
 ])
 
-export const isDenialCode = (code: number | undefined): boolean => code !== undefined && RESOURCES.has(code)
-
 /** The operation that brokers require, by "API resource". The first match applies; the other APIs require DESCRIBE. */
 const OPERATIONS: ReadonlyArray<readonly [RegExp, string]> = [
   [/^(InitProducerId|Produce) cluster/, "IDEMPOTENT_WRITE"],

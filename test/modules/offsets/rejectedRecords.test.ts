@@ -1,7 +1,7 @@
 /** An offset-map topic that stops accepting records while the flow runs, between two in-memory clusters. */
 import { assert, describe } from "@effect/vitest"
 import { Effect } from "effect"
-import { lastStableOffset } from "../../kit/embedded/model/partitionLog.ts"
+import { isReadable, lastStableOffset } from "../../kit/embedded/model/partitionLog.ts"
 import { offsetsTopicName } from "../../../src/offsets/offsetsTopic.ts"
 import { decodeRecords } from "../../../src/kafka/wire/batch/records.ts"
 import { produce } from "../../../src/kafka/wire/messages/produce.ts"
@@ -19,12 +19,8 @@ const QUICK = { "producer.override.transaction.timeout.ms": 3_000 }
 /** What read_committed consumers see. The log also holds aborted records. */
 const readable = ({ west }: FlowWorld): ReadonlyArray<string> => {
   const log = west.log("east.orders", 0)
-  return log.batches.filter(({ base, view }) =>
-    !view.isControl && base < lastStableOffset(log) &&
-    !log.aborted.some(({ firstOffset, lastOffset, producerId }) =>
-      producerId === view.producerId && firstOffset <= base && base <= lastOffset
-    )
-  ).flatMap(({ view }) => decodeRecords(view).map(({ value }) => String(value)))
+  return log.batches.filter((batch) => batch.base < lastStableOffset(log) && isReadable(log, batch))
+    .flatMap(({ view }) => decodeRecords(view).map(({ value }) => String(value)))
 }
 
 const mirrored = (world: FlowWorld, value: string) =>

@@ -3,6 +3,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect, Logger } from "effect"
 import { type Embedded, makeEmbedded } from "../../kit/embedded/embedded.ts"
 import { handler } from "../../kit/embedded/handlers/handler.ts"
+import { isReadable } from "../../kit/embedded/model/partitionLog.ts"
 import { serve } from "../../kit/embedded/server.ts"
 import { checkService } from "../../../src/index.ts"
 import { runService } from "../../../src/service/service.ts"
@@ -54,12 +55,8 @@ const startFlow = Effect.fnUntraced(
     const copied = () =>
       (cluster.state.topics.get("east.orders")?.partitions ?? []).flatMap(({ log }) =>
         // As a read_committed consumer sees it: aborted records are not duplicates.
-        log.batches.filter(({ base, view }) =>
-          !view.isControl &&
-          !log.aborted.some((one) =>
-            one.producerId === view.producerId && one.firstOffset <= base && base <= one.lastOffset
-          )
-        ).flatMap(({ view }) => decodeRecords(view).map(({ value }) => String(value)))
+        log.batches.filter((batch) => isReadable(log, batch))
+          .flatMap(({ view }) => decodeRecords(view).map(({ value }) => String(value)))
       )
     const wait = (what: string, condition: () => boolean) =>
       Effect.promise(() => until(condition, { timeoutMs: 60_000, what: () => `${what}; logged:\n${lines.join("\n")}` }))

@@ -3,7 +3,7 @@ import { Effect } from "effect"
 import { TestClock } from "effect/testing"
 import { type Embedded, makeEmbedded } from "../../../kit/embedded/embedded.ts"
 import { abortByCoordinator } from "../../../kit/embedded/model/transactions.ts"
-import { lastStableOffset } from "../../../kit/embedded/model/partitionLog.ts"
+import { isReadable, lastStableOffset } from "../../../kit/embedded/model/partitionLog.ts"
 import type { PendingMarker } from "../../../kit/embedded/model/transaction.ts"
 import type { Binding } from "../../../../src/txn/binding.ts"
 import { ledger } from "../../../../src/txn/ledger/ledgerBinding.ts"
@@ -76,10 +76,8 @@ export const write = (binding: Binding, offset: number, topic = OUT) =>
 export const seen = (target: Embedded): ReadonlyArray<string> | string => {
   const log = target.log(OUT, 0)
   if (lastStableOffset(log) < log.endOffset) return `readers wait at ${lastStableOffset(log)}`
-  return log.batches.filter(({ base, view }) =>
-    !view.isControl &&
-    !log.aborted.some((a) => a.producerId === view.producerId && a.firstOffset <= base && base <= a.lastOffset)
-  ).flatMap(({ view }) => decodeRecords(view).map(({ value }) => value?.toString() ?? ""))
+  return log.batches.filter((batch) => isReadable(log, batch))
+    .flatMap(({ view }) => decodeRecords(view).map(({ value }) => value?.toString() ?? ""))
 }
 
 /** Like `seen`, once no transaction is open or after 30 seconds. */
