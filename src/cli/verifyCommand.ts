@@ -193,7 +193,7 @@ const formatOutcome = (p: VerifiedPartition): string => {
   return isWhole(p) ? "equal" : "matches"
 }
 
-/** A comparison that is incomplete has found some differences at most. */
+/** An incomplete comparison may have missed differences, so its count is a lower bound. */
 const formatFound = (count: number, isComplete: boolean): string =>
   isComplete ? formatNumber(count) : count === 0 ? "?" : `${formatNumber(count)}+`
 

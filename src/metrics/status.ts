@@ -206,10 +206,10 @@ type Flows = StatusInput["flows"]
 
 const listSites = (flows: Flows): ReadonlySet<string> => new Set(flows.flatMap(({ site }) => site ?? []))
 
-/** If more sites have trouble than work, the cause is more likely this process or its file than each of those sites. */
+/** If the troubled sites outnumber the working ones, the cause is more likely this process or its file than each site. */
 const omitTroubledSites = (troubled: Flows, flows: Flows): Flows => {
-  const resting = listSites(flows.filter(({ offline, state }) => state !== "running" || offline !== undefined))
-  const working = listSites(flows).difference(resting)
+  const notWorking = listSites(flows.filter(({ offline, state }) => state !== "running" || offline !== undefined))
+  const working = listSites(flows).difference(notWorking)
   return working.size >= listSites(troubled).size ? troubled.filter(({ site }) => site === undefined) : troubled
 }
 

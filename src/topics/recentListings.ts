@@ -30,7 +30,7 @@ export const digestTopics = (cluster: Cluster): Effect.Effect<string, WireError>
       hash("sha1", topics.map(({ id, name, partitions }) => `${name} ${id} ${partitions.length}`).sort().join())
   )
 
-/** Like `digestTopics`, but may return what a client with the same `identity` has seen within `maxAgeMs`, or a few seconds. */
+/** Like `digestTopics`, but may return what a client with the same `identity` saw up to `maxAgeMs` ago, at most `MAX_AGE_MS`. */
 export const digestRecentTopics = Effect.fnUntraced(function*(cluster: Cluster, identity: string, maxAgeMs: number) {
   const listings = yield* recentListings.current
   const atMs = yield* nowMs

@@ -247,7 +247,7 @@ const APPEND_TIME = "the target topic uses or has used LogAppendTime: timestamps
 const WAS_COMPACTED =
   "the log has offsets without a record, so the topic was compacted earlier: it is compared as a compacted topic"
 const CLEANED_ALONE = "the broker has compacted the target partition, although the source topic is not compacted"
-const FOREIGN_UNKNOWN = "foreign records are not counted, because the copy of such a record looks like one"
+const FOREIGN_UNKNOWN = "foreign records are not counted, because the copies of uncompared records would be among them"
 const UNMARKED = "the file has other writers to this partition and no header identifies their records, " +
   "so foreign records cannot be detected"
 

@@ -44,7 +44,7 @@ class Cursor {
   /** The next offset to fetch. */
   fetched: number
   isIntact = true
-  /** A batch was too large to decode, but may not be once the partition has its turn. */
+  /** A batch exceeded the limit for reading without a turn. The comparison must take its turn and try again. */
   needsTurn = false
 
   /** Without `scratch`, each batch is decompressed into memory of its own, as `take` needs. */
