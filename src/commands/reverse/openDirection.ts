@@ -20,6 +20,10 @@ import { prepareDirection } from "../session/send/prepareDirection.ts"
 import type { Direction } from "../../flow/state/commandRecords.ts"
 import { listStoredTopics, planForgetting } from "../../flow/state/identities.ts"
 import { listAwaitingReplay, planAbandonment, planOpenTopics, planUnpausing } from "../../flow/state/flowCommands.ts"
+import { findTopics } from "../../kafka/admin/findTopics.ts"
+import { listStartOffsets } from "../../kafka/admin/listOffsets.ts"
+import type { Cluster } from "../../kafka/wire/cluster.ts"
+import { partitionName } from "../../kafka/wire/partitionName.ts"
 import { findDirectTargetId } from "../../flow/state/routes.ts"
 
 /** The topics that are closed in the opening direction, although the old one has dropped them or never had them. */
@@ -40,6 +44,19 @@ const listAbandoned = ({ flow }: Reversal, both: BothDirections): ReadonlySet<st
 const needsReplay = ({ plan }: PlannedReversal, topic: string, { partitions, topicId }: Direction): boolean =>
   partitions.length === 0 && findDirectTargetId(plan.inventory.oppositeRecords, topic, topicId) !== undefined
 
+/** Call it after the config sync. Until then, the new standby deletes records by the limits that it had as the primary. */
+const addLogStarts = Effect.fnUntraced(function*(standby: Cluster, directions: ReadonlyMap<string, Direction>) {
+  const starts = yield* listStartOffsets(standby, yield* findTopics(standby, directions.keys()))
+  const addTo = (topic: string, direction: Direction): Direction => ({
+    ...direction,
+    partitions: direction.partitions.map((opening, partition) => {
+      const startAtOpening = starts.get(partitionName(topic, partition)) ?? 0
+      return startAtOpening > (opening.targetStart ?? 0) ? { ...opening, startAtOpening } : opening
+    })
+  })
+  return new Map([...directions].map(([topic, direction]) => [topic, addTo(topic, direction)]))
+})
+
 const planOpening = (
   reversal: PlannedReversal,
   prepared: ReadonlyMap<string, Direction>,
@@ -48,7 +65,8 @@ const planOpening = (
 ) => {
   const { opposite, request, sender } = reversal
   const both = { records: sender.records, oppositeRecords: records }
-  const due = [...listUnopened(both)].filter(([topic]) => prepared.has(topic))
+  const unopened = listUnopened(both)
+  const due = [...prepared].filter(([topic]) => unopened.has(topic))
     .map(([topic, direction]) => ({ topic, direction, awaitsReplay: needsReplay(reversal, topic, direction) }))
   const takesSelection = request.topics === null && isSelectionUnopened(both)
   const getsTopicsBack = request.topics === null && due.length > 0 && hasSelection(opposite.flow, records)
@@ -96,8 +114,9 @@ export const openDirection: ReversalStage = Effect.fnUntraced(function*(reversal
     const abandoned = listAbandoned(reversal, both)
     yield* opposite.sender.write(planForgetting(both.oppositeRecords, (topic) => abandoned.has(topic)))
   }
+  const prepared = yield* addLogStarts(opposite.session.reader.target, unopened)
   const changes = yield* opposite.sender.order((records, version) =>
-    Effect.succeed(planOpening(reversal, unopened, records, version))
+    Effect.succeed(planOpening(reversal, prepared, records, version))
   )
   return { opened: changes }
 })

@@ -3,8 +3,6 @@ import { Effect } from "effect"
 import type { IdentifiedPartition } from "../../../kafka/group/fetch/fetchPartition.ts"
 import { findPassedOver, isCutIn, listOpenCuts } from "../../../flow/state/cuts.ts"
 import { CommandError } from "../../../flow/commands/sender.ts"
-import { requireKnown } from "../../../flow/findings/observed.ts"
-import { listStartOffsets } from "../../../kafka/admin/listOffsets.ts"
 import { listCopies } from "../../../offsets/copyIndex.ts"
 import { restoreCopies } from "../../../offsets/restoreSnapshot.ts"
 import { between, endOf, intersect, type RangeSet, subtract } from "../../../util/offsetRanges.ts"
@@ -72,7 +70,6 @@ export const readDirections = Effect.fnUntraced(function*(
   unshared: UnsharedByTopic = new Map()
 ) {
   const mirrored = yield* readMirroredTopics(reader.target, reader.flow, inventory.stored, records)
-  const oldStarts = yield* listStartOffsets((yield* requireKnown(reader.clusters)).source, topics)
   const openCuts = Map.groupBy(listOpenCuts(records), ({ topic }) => topic)
   const readDirection = Effect.fnUntraced(function*({ cut, partitions, source: topic, sourceId }: CutTopic) {
     const target = { name: topic, id: cut.targetId }
@@ -90,14 +87,12 @@ export const readDirections = Effect.fnUntraced(function*(
       const ends = partition < partitions ? unshared.get(topic)?.[partition] : { source: 0, target: 0 }
       const swapped = ends && { unshared: { source: ends.target, target: ends.source } }
       const targetStart = cut.sourceStarts?.[partition] ?? 0
-      const startAtOpening = oldStarts.get(name) ?? 0
       return Effect.map(
         findOpening(mirrored, { topic, topicId: cut.targetId, partition }, first, end),
         (opening): Opening => ({
           ...opening,
           ...swapped,
           ...targetStart > 0 && { targetStart },
-          ...startAtOpening > targetStart && { startAtOpening },
           targetOffset: inventory.ends.high.get(name) ?? 0
         })
       )
