@@ -1,10 +1,20 @@
 /** What an operator does rightly in the theme `neighbors`. */
 import { Effect } from "effect"
 import { settingOf } from "../../kit/embedded/model/settings.ts"
+import { SIDES } from "../clusters.ts"
 import type { FlowReport } from "../invocation.ts"
 import { FILE } from "../setup.ts"
-import { type Application, listMirrored, readValues, removeTopic, start, stop, work } from "./applications.ts"
-import { describeClusters, isRight, opposite, RIGHT_FILE } from "./files.ts"
+import {
+  type Application,
+  listGrants,
+  listMirrored,
+  readValues,
+  removeTopic,
+  start,
+  stop,
+  work
+} from "./applications.ts"
+import { describeClusters, isRight, opposite, readConfig, RIGHT_FILE } from "./files.ts"
 import type { Site } from "./site.ts"
 import type { ClusterName, NeighborStepOf } from "./steps.ts"
 
@@ -76,6 +86,19 @@ const areOnlyIdleGroupsAhead = (site: Site, flows: ReadonlyArray<FlowReport>): b
   return stops.length > 0 && stops.every(({ code, subject }) => code === "group-ahead" && idle.includes(subject.name))
 }
 
+/** Without `sync.acls: all`, `promote` rightly stops until the owners have granted the other ACLs. Returns whether they lacked any. */
+const grantUncopiedAcls = (site: Site, flows: ReadonlyArray<FlowReport>): boolean => {
+  const copiesAll = readConfig(site, FILE).flows[0]["sync.acls"] === "all"
+  if (copiesAll || !listStops(flows).some(({ code }) => code === "access-lost")) return false
+  const countAcls = (): number => SIDES.flatMap((side) => site.embedded[side].acls.list()).length
+  const before = countAcls()
+  site.note("the owners grant their applications access to the standby")
+  site.change(() => {
+    for (const one of listMirrored(site)) site.embedded[opposite(one.cluster)].acls.add(...listGrants(site, one))
+  })
+  return countAcls() > before
+}
+
 /** Returns the topics that the command reports as done. Without a mistake, a runbook must work as it is written. */
 const runRunbookCommand = Effect.fnUntraced(
   function*(site: Site, args: ReadonlyArray<string>): Effect.fn.Return<ReadonlyArray<string>> {
@@ -83,6 +106,7 @@ const runRunbookCommand = Effect.fnUntraced(
     site.refusal = code === 0 ? null : { out, clusters: describeClusters(site, FILE) }
     const { flows = [] } = JSON.parse(out || "{}") as { readonly flows?: ReadonlyArray<FlowReport> }
     if (code === 0) return flows.flatMap((one) => one.topics ?? [])
+    if (grantUncopiedAcls(site, flows)) return yield* runRunbookCommand(site, args)
     if (!args.includes("--allow") && areOnlyIdleGroupsAhead(site, flows)) {
       return yield* runRunbookCommand(site, [...args, "--allow", "group-ahead"])
     }
