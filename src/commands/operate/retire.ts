@@ -52,20 +52,13 @@ const findUnpromoted = ({ file, flow, pending }: TopicSnapshot): ReadonlyArray<F
 const toUncheckedRecords = (flow: ResolvedFlow, error: Error): Finding =>
   toUnchecked(flow, `whether "${flow.source}" has records that were not mirrored`, error)
 
-const isStranded = ({ code }: Finding): boolean => CATALOG[code].kind === "stranded"
-
-/** Stranded records stop `retire` whether or not the flow prepares a failover. */
-const selectRelevant = (flow: ResolvedFlow, findings: ReadonlyArray<Finding>): ReadonlyArray<Finding> => [
-  ...findings.filter(isStranded),
-  ...omitIfFailoverDisabled(flow, findings.filter((one) => !isStranded(one)))
-]
-
+/** Without a failover, records that others have written to a copy are not stranded: they stay where they are read. */
 const readRetireFindings = (config: ResolvedConfig, flow: ResolvedFlow): Effect.Effect<ReadonlyArray<Finding>> =>
   Effect.match(
     Effect.scoped(Effect.flatMap(openSession({ config, flow }), (session) => readReadiness(session.reader))),
     {
       onSuccess: ({ findings, snapshot }) =>
-        snapshot.records.size === 0 ? [] : [...selectRelevant(flow, findings), ...findUnpromoted(snapshot)],
+        snapshot.records.size === 0 ? [] : [...omitIfFailoverDisabled(flow, findings), ...findUnpromoted(snapshot)],
       onFailure: (error) => [toUncheckedRecords(flow, error)]
     }
   )
@@ -75,7 +68,7 @@ const judgeForRetire = (findings: ReadonlyArray<Finding>, mayStop: boolean): Rea
   findings.map((one) => ({
     ...one,
     allow: null,
-    outcome: mayStop && isStranded(one) ? "stops" : "reported"
+    outcome: mayStop && CATALOG[one.code].kind === "stranded" ? "stops" : "reported"
   }))
 
 export interface RetireRequest {

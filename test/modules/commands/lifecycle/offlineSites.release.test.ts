@@ -168,31 +168,19 @@ test("check --flow needs only that flow's clusters", function*() {
   assert.sameMembers([...new Set(grants.map(({ cluster }) => cluster))], ["centre", "south"])
 })
 
-const disableNorth = (file: string): void => {
-  const content = parse(readFileSync(file, "utf8"))
-  for (const flow of content.flows) flow.enabled = !flow.name.endsWith("-north")
-  writeFileSync(file, stringify(content))
-}
-
-test("retire says nothing about a failover to a site that still responds", function*() {
-  const { centre, file } = yield* makeRetailer("consumer")
+test("retire says nothing about a failover, nor about the other writers of a site's copies", function*() {
+  const { centre, file, north } = yield* makeRetailer("consumer")
   yield* centre.consumeThrough("pricing", "prices", "p")
   yield* Effect.scoped(Effect.flatMap(startProcess(file), ({ watch }) => watch(30)))
-  disableNorth(file)
-  for (const flow of ["sales-north", "prices-north"]) {
+  north.write("centre.prices", "x")
+  const content = parse(readFileSync(file, "utf8"))
+  for (const flow of content.flows) flow.enabled = false
+  writeFileSync(file, stringify(content))
+  // For the last flow of the merged topic, the copies of the retired one are foreign records.
+  for (const flow of ["sales-north", "prices-north", "sales-south"]) {
     const { json } = yield* runProgram(["retire", file, "--flow", flow, "--yes"], 0)
     assert.isTrue(json.deleted)
     assert.deepStrictEqual(json.findingDetails.map(({ code }) => code), ["retired-unmirrored"])
     assert.notMatch(JSON.stringify(json.findingDetails), FAILOVER)
   }
-})
-
-test("records that a client has written to a site's copy stop retire", function*() {
-  const { file, north } = yield* makeRetailer("consumer")
-  yield* Effect.scoped(Effect.flatMap(startProcess(file), ({ watch }) => watch(30)))
-  north.write("centre.prices", "x")
-  disableNorth(file)
-  const { json } = yield* runProgram(["retire", file, "--flow", "prices-north", "--yes"], 1)
-  assert.isFalse(json.deleted)
-  assert.include(json.findingDetails.map(({ code }) => code), "records-on-standby")
 })
