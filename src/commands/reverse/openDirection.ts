@@ -46,7 +46,8 @@ const needsReplay = ({ plan }: PlannedReversal, topic: string, { partitions, top
 
 /** Call it after the config sync. Until then, the new standby deletes records by the limits that it had as the primary. */
 const addLogStarts = Effect.fnUntraced(function*(standby: Cluster, directions: ReadonlyMap<string, Direction>) {
-  const starts = yield* listStartOffsets(standby, yield* findTopics(standby, directions.keys()))
+  const continued = [...directions].flatMap(([topic, { partitions }]) => partitions.length > 0 ? [topic] : [])
+  const starts = yield* listStartOffsets(standby, yield* findTopics(standby, continued))
   const addTo = (topic: string, direction: Direction): Direction => ({
     ...direction,
     partitions: direction.partitions.map((opening, partition) => {
