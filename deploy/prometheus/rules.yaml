@@ -484,8 +484,8 @@ groups:
         expr: sum by (flow) (increase(onceover_records_repaired_total[1h])) > 0
         labels: { severity: info }
         annotations:
-          summary: The share group of flow {{ $labels.flow }} gave up on records; they were mirrored all the same.
-          description: Deliveries fail often. Workers that die or stall are the usual reason.
+          summary: Flow {{ $labels.flow }} has mirrored records that its share group did not deliver again.
+          description: No record was lost. The usual cause is a process that died or stalled, or a connection that was reset.
           runbook: docs/guides/operating.md#when-a-process-fails
 
       # It covers every task and check, also in a flow that has no topic yet or plans no failover. Masks have their own alert.
