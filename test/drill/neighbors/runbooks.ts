@@ -94,7 +94,11 @@ const grantUncopiedAcls = (site: Site, flows: ReadonlyArray<FlowReport>): boolea
   const before = countAcls()
   site.note("the owners grant their applications access to the standby")
   site.change(() => {
-    for (const one of listMirrored(site)) site.embedded[opposite(one.cluster)].acls.add(...listGrants(site, one))
+    for (const one of listMirrored(site)) {
+      // The flow must copy this one itself.
+      const copied = `ALLOW ${one.principal} READ topic ${one.topic}`
+      site.embedded[opposite(one.cluster)].acls.add(...listGrants(site, one).filter((grant) => grant !== copied))
+    }
   })
   return countAcls() > before
 }
