@@ -1,6 +1,6 @@
 /**
  * The pair of clusters that all integration tests of a run share. For tests that do not kill, freeze or configure
- * brokers; those start clusters of their own. Every test uses names of its own: see `unique`.
+ * brokers; those start clusters of their own. Every test uses names of its own, also for a flow's `group.id`: see `unique`.
  */
 import { inject } from "vitest"
 

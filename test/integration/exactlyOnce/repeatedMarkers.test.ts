@@ -169,7 +169,13 @@ describe.each(["2.1.1", "2.8.2", "3.9.2", "4.1.1"])("on Kafka %s", (version) => 
       }
     })
     onTestFinished(relay.close)
-    const flow = { topics: [topic], "group.protocol": "consumer", "tasks.max": 1, "exactly.once.fallback": "fail" }
+    const flow = {
+      topics: [topic],
+      "group.id": topic,
+      "group.protocol": "consumer",
+      "tasks.max": 1,
+      "exactly.once.fallback": "fail"
+    }
     const instance = { "instance.id": "a" }
     const mirror = await startOnceover({ config: mirrorConfig(source, relay, flow, instance) })
     onTestFinished(mirror.dispose)

@@ -84,7 +84,7 @@ it("an instance on the target misses nothing during a deployment, and its group 
   await createTopic(east, topic, { partitions: 1 })
   await produce(10)
   await runAll(east, topic, 10)
-  const service = await startOnceover({ config: mirrorConfig(east, west, { topics: [topic] }) })
+  const service = await startOnceover({ config: mirrorConfig(east, west, { topics: [topic], "group.id": topic }) })
   onTestFinished(() => service.dispose())
   await syncOther(10)
   await untilStatus(service, areAll(true))

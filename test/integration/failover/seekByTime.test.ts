@@ -36,7 +36,13 @@ it("puts a group at the first record of that time", async () => {
   const folder = makeWorkFolder("seek")
   onTestFinished(() => rmSync(folder, { recursive: true }))
   const file = join(folder, "onceover.yaml")
-  const flow = { name, topics: [topic], "replication.policy": "identity", "group.protocol": "consumer" }
+  const flow = {
+    name,
+    topics: [topic],
+    "group.id": name,
+    "replication.policy": "identity",
+    "group.protocol": "consumer"
+  }
   writeFileSync(file, JSON.stringify(mirrorConfig(source, target, flow, { http: { listen: false } })))
   const mirrored = await runCli(["run", file, "--until-caught-up"], { timeoutMs: 120_000 })
   assert.strictEqual(mirrored.code, 0, mirrored.out + mirrored.err)
