@@ -110,18 +110,15 @@ const judgeHeadline = Effect.fnUntraced(function*(site: HealthySite, { name, sta
 })
 
 /** By process and flow. */
-const repairedAfterLostLocks = new WeakMap<Process, Map<string | undefined, number>>()
+const repairedAfterKills = new WeakMap<Process, Map<string | undefined, number>>()
 
-/**
- * A broker keeps the locks of a process that was killed, and some of those of a share session whose connection was reset. The flow
- * rightly repairs such records soon afterwards, so they are not counted.
- */
-const omitRepairsOfLostLocks = (site: HealthySite, process: Process, sample: Sample): Sample => {
+/** Soon after a kill, another process rightly repairs the records whose locks the dead one held. Those are not counted. */
+const omitRepairsOfKills = (site: HealthySite, process: Process, sample: Sample): Sample => {
   if (sample.name !== "onceover_records_repaired_total") return sample
-  const repaired = repairedAfterLostLocks.get(process) ?? new Map<string | undefined, number>()
-  repairedAfterLostLocks.set(process, repaired)
+  const repaired = repairedAfterKills.get(process) ?? new Map<string | undefined, number>()
+  repairedAfterKills.set(process, repaired)
   const flow = sample.labels["flow"]
-  if (site.nowMs - site.lostLocksAtMs < PASSING_MS) repaired.set(flow, sample.value)
+  if (site.nowMs - site.killedAtMs < PASSING_MS) repaired.set(flow, sample.value)
   return { ...sample, value: sample.value - (repaired.get(flow) ?? 0) }
 }
 
@@ -130,7 +127,7 @@ const listAlertSymptoms = Effect.fnUntraced(function*(site: HealthySite, process
     "value" in state || "incremental" in state
       ? [{ name: id, labels: attributes, value: Number("value" in state ? state.value : state.count) }]
       : []
-  ).map((sample) => omitRepairsOfLostLocks(site, process, sample))
+  ).map((sample) => omitRepairsOfKills(site, process, sample))
   const causes = flows.flatMap(({ summary }) => summary?.causes ?? [])
   const detail = causes.map(({ evidence, headline }) => evidence?.message ?? headline).join("; ")
   return (alerts ??= readAlerts()).flatMap(({ holds, isImmediate, name }) =>

@@ -85,7 +85,7 @@ export const startServices = Effect.fnUntraced(function*(site: HealthySite) {
 const stopService = Effect.fnUntraced(function*(site: HealthySite, process: Process, signal: "SIGTERM" | "SIGKILL") {
   site.note(`${process.name} gets ${signal}`)
   site.services.delete(process.name)
-  if (signal === "SIGKILL") site.lostLocksAtMs = site.nowMs
+  if (signal === "SIGKILL") site.killedAtMs = site.nowMs
   process.signal(signal)
   yield* expect(site, "the end of a process", () => process.code !== null)
 })

@@ -87,7 +87,6 @@ const runStep = Effect.fnUntraced(function*(site: HealthySite, step: Exclude<Hea
       return moveLeaders(site, step.on, "reassign")
     case "resetConnections":
       noteInterruption(site)
-      if (step.on === "primary") site.lostLocksAtMs = site.nowMs
       return site.services.forEach((process) => process.disconnect(site[step.on]))
     case "expire":
     case "compact":

@@ -48,7 +48,7 @@ export class HealthySite extends Transcript implements Machine {
   /** What the operator has added to the flow since its first start. */
   laterSettings: Settings = {}
   editedAtMs = -Infinity
-  lostLocksAtMs = -Infinity
+  killedAtMs = -Infinity
   /** The member of the consumer group. Null while the applications are stopped. */
   member: Member | null = null
   /** False from a promotion until its `reverse`. */
