@@ -40,13 +40,16 @@ const producer = new Producer({
   compression: request.codec,
   acks: -1
 })
-const consumer = new KafkaConsumer({
-  "bootstrap.servers": request.target,
-  "group.id": `bench-latency-${process.pid}`,
-  "enable.auto.commit": false,
-  "isolation.level": "read_committed",
-  "socket.nagle.disable": true
-}, {})
+const consumer = new KafkaConsumer(
+  {
+    "bootstrap.servers": request.target,
+    "group.id": `bench-latency-${process.pid}`,
+    "enable.auto.commit": false,
+    "isolation.level": "read_committed",
+    "socket.nagle.disable": true
+  },
+  {}
+)
 await connect(consumer)
 
 // A record's latency counts from its scheduled time, so it includes lingering and any delay in the producer.

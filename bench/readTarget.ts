@@ -22,13 +22,16 @@ const { bootstrap, from, header, partitionsPerTopic, prefix, schemaId, to } = JS
   process.argv[2] ?? ""
 ) as ReadRequest
 
-const consumer = new KafkaConsumer({
-  "bootstrap.servers": bootstrap,
-  "group.id": `bench-reader-${process.pid}`,
-  "enable.auto.commit": false,
-  "isolation.level": "read_committed",
-  ...TO_THE_END
-}, { "auto.offset.reset": "error" })
+const consumer = new KafkaConsumer(
+  {
+    "bootstrap.servers": bootstrap,
+    "group.id": `bench-reader-${process.pid}`,
+    "enable.auto.commit": false,
+    "isolation.level": "read_committed",
+    ...TO_THE_END
+  },
+  { "auto.offset.reset": "error" }
+)
 await connect(consumer)
 
 const partitions = Array.from({ length: to - from }, (_, n) => ({

@@ -17,7 +17,7 @@ if [ -d "$final/libs" ]; then
 fi
 
 command -v mvn >/dev/null 2>&1 || {
-  echo "Maven is missing: install it (Debian: apt-get install maven) and run npm run setup again." >&2
+  echo "Maven is missing: install Maven 3.10 and run npm run setup again." >&2
   exit 1
 }
 
@@ -52,7 +52,7 @@ PROPERTIES
 [ "${version%%.*}" = 2 ] || "$java" -cp "$work/made/libs/*" kafka.tools.StorageTool format -t AAAAAAAAAAAAAAAAAAAAAA \
   -c "$work/format.properties" >"$work/log" 2>&1 || {
   tail -n 5 "$work/log" >&2
-  echo "Kafka $version does not run on this Java (see the lines above): install JDK 17 or newer." >&2
+  echo "Kafka $version does not run on this Java (see the lines above): install JDK 25." >&2
   exit 1
 }
 rm -f "$work/made/formatted/meta.properties"

@@ -7,20 +7,9 @@ fail() {
   exit 1
 }
 
-# node_fits vA.B.C: whether this Node runs us. 22.22 is what our dependencies need; 27 is not known yet.
+# node_fits vA.B.C: whether this is the major version of Node that the tests run on.
 node_fits() {
-  case $1 in v*.*.*) ;; *) return 1 ;; esac
-  node_major=${1#v}
-  node_minor=${node_major#*.}
-  node_major=${node_major%%.*}
-  node_minor=${node_minor%%.*}
-  case "$node_major$node_minor" in '' | *[!0-9]*) return 1 ;; esac
-  case $node_major in
-    22) [ "$node_minor" -ge 22 ] ;;
-    # Node 23 has zstd from 23.8.
-    23) [ "$node_minor" -ge 8 ] ;;
-    *) [ "$node_major" -ge 24 ] && [ "$node_major" -lt 27 ] ;;
-  esac
+  case $1 in v26.*.*) ;; *) return 1 ;; esac
 }
 
 # java_major: the major version of the Java that is found, or nothing. "1.8.0" is 8.

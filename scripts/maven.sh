@@ -14,7 +14,7 @@ dependency() { echo "<dependency><groupId>$1</groupId><artifactId>$2</artifactId
 
 # maven GOAL OPTION...: runs a goal of the dependency plugin in $work, and prints its errors if it fails.
 maven() {
-  goal="org.apache.maven.plugins:maven-dependency-plugin:3.6.1:$1"
+  goal="org.apache.maven.plugins:maven-dependency-plugin:3.11.0:$1"
   shift
   # Maven ends within a minute, so Java's optimizing compiler would cost more than it saves.
   export MAVEN_OPTS="-XX:TieredStopAtLevel=1 ${MAVEN_OPTS:-}"

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Brings everything that the program, its tests and its demo need into this folder (.tools, node_modules). Wants a
-# shell, npm, a JDK (17 or newer) and Maven. Each step is skipped when done; what is done needs no network. Safe to
+# shell, npm, JDK 25 and Maven 3.10. Each step is skipped when done; what is done needs no network. Safe to
 # run twice at once, as root or not. Installs system packages only for building the native add-on, and says so.
 # --without-kafka: leaves out Kafka's brokers, and with them Java and Maven.
 # --for-demo, --for-quick-tests: leave out the add-on and the older Kafka, so the setup compiles nothing and installs no system package.
@@ -39,7 +39,7 @@ own_node() {
   case "$(uname -s)-$(uname -m)" in
     Linux-x86_64) platform=linux-x64 ;;
     Linux-aarch64 | Linux-arm64) platform=linux-arm64 ;;
-    *) fail "Node $(node --version 2>/dev/null || echo none) is too old and npm has no Node for $(uname -s) $(uname -m): install Node 24 and run npm run setup again." ;;
+    *) fail "Node $(node --version 2>/dev/null || echo none) is not Node 26, and npm has no Node for $(uname -s) $(uname -m): install Node 26 and run npm run setup again." ;;
   esac
   version=$(pinned node)
   folder=".tools/node/$version/node_modules/node-$platform"
@@ -50,7 +50,7 @@ own_node() {
     (cd "$part" && npm install --no-save --no-package-lock --no-audit --no-fund --ignore-scripts --prefix "$part" "node-$platform@$version") \
       >"$log" 2>&1 </dev/null || {
       rm -rf "$part"
-      fail "Node $version could not be fetched from the npm registry (see $log): check the network, or install Node 24, and run npm run setup again."
+      fail "Node $version could not be fetched from the npm registry (see $log): check the network, or install Node 26, and run npm run setup again."
     }
     rm -rf "$tools/node/$version"
     mv "$part" "$tools/node/$version"
@@ -198,8 +198,8 @@ program() {
 
 require_java() {
   java=$(java_major 2>/dev/null || true)
-  [ -n "$java" ] || fail "Java is missing: install a JDK, 17 or newer (Debian: apt-get install openjdk-17-jdk-headless), and run npm run setup again."
-  [ "$java" -ge 17 ] || fail "Java $java is too old for Kafka 4: install JDK 17 or newer, or point JAVA_HOME at one, and run npm run setup again."
+  [ -n "$java" ] || fail "Java is missing: install JDK 25 or newer, and run npm run setup again."
+  [ "$java" -ge 25 ] || fail "Java $java is too old: install JDK 25 or newer, or point JAVA_HOME at one, and run npm run setup again."
 }
 
 # kafka_jars NAME: the jars of a version in scripts/versions.json.

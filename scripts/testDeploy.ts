@@ -107,7 +107,7 @@ const docker = (...args: ReadonlyArray<string>): boolean =>
 
 /** The Dockerfile's base image or the one in NODE_IMAGE, and a stand-in if that cannot be pulled. */
 const findBaseImage = (): string | null => {
-  const base = process.env["NODE_IMAGE"] ?? "node:24-bookworm-slim"
+  const base = process.env["NODE_IMAGE"] ?? "node:26-bookworm-slim"
   const standIn = "onceover/node-stand-in"
   const present = [base, standIn].find((name) => docker("image", "inspect", name))
   if (present !== undefined) return present

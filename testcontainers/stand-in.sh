@@ -18,7 +18,7 @@ stage="onceover/stage:$$"
 here="$root/testcontainers/stand-in"
 [ "$(uname -s)" = Linux ] || fail "$image cannot be pulled, and the stand-in for it is built on Linux only: check the network."
 jdk=${JAVA_HOME:-$(dirname "$(dirname "$(readlink -f "$(command -v java)")")")}
-[ -x "$jdk/bin/jlink" ] || fail "$image cannot be pulled, and building a stand-in needs a JDK with jlink (Debian: apt-get install openjdk-17-jdk-headless)."
+[ -x "$jdk/bin/jlink" ] || fail "$image cannot be pulled, and building a stand-in needs JDK 25 with jlink."
 
 work=$(mktemp -d "$root/.tools/.stand-in-XXXXXX")
 container=

@@ -28,12 +28,15 @@ export const startProbe = async (source: Bootstrap, target: Bootstrap, topic: st
   const wait = { everyMs: 250, timeoutMs: TIMEOUT_MS }
   await until(async () => (await listTopics(target)).has(topic), { ...wait, what: `the target topic ${topic}` })
   const producer = new Producer({ "bootstrap.servers": source.bootstrap, "enable.idempotence": true }, {})
-  const consumer = new KafkaConsumer({
-    "bootstrap.servers": target.bootstrap,
-    "group.id": `probe-${topic}`,
-    "enable.auto.commit": false,
-    "isolation.level": "read_committed"
-  }, {})
+  const consumer = new KafkaConsumer(
+    {
+      "bootstrap.servers": target.bootstrap,
+      "group.id": `probe-${topic}`,
+      "enable.auto.commit": false,
+      "isolation.level": "read_committed"
+    },
+    {}
+  )
   await Promise.all([connect(producer), connect(consumer)])
 
   /** The time at which each record on its way was sent, by its number, oldest first. */

@@ -43,8 +43,11 @@ const run = (command: string, args: ReadonlyArray<string>): Promise<string> =>
     child.stdout.on("data", (chunk: Buffer) => out += chunk.toString())
     child.stderr.on("data", (chunk: Buffer) => stderr += chunk.toString())
     child.once("error", reject)
-    child.once("close", (code) =>
-      code === 0 ? resolve(out) : reject(new Error(`the micro benchmarks exited with ${code}: ${stderr.trim()}`)))
+    child.once(
+      "close",
+      (code) =>
+        code === 0 ? resolve(out) : reject(new Error(`the micro benchmarks exited with ${code}: ${stderr.trim()}`))
+    )
   })
 
 type Line = { readonly name: string } & Readonly<Record<string, number | string>>

@@ -86,10 +86,11 @@ const runBursts = async (session: Session, options: FailureOptions, setup: FlowS
     load: { kind: "backlog", records: 0, batchSize: 0 }
   }
   const job = { name, ...route, sourcePrefix: `${name}-`, workload }
-  const { clusters, flows: [written] } = await runInit(session, { ...options, peer: "share" }, {
-    ...job,
-    variant: "plain"
-  })
+  const { clusters, flows: [written] } = await runInit(
+    session,
+    { ...options, peer: "share" },
+    { ...job, variant: "plain" }
+  )
   const flow = {
     ...written,
     "exactly.once.fallback": "fail",

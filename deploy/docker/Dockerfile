@@ -2,7 +2,7 @@
 #
 # Not root, and nothing written (--read-only works). The configuration is mounted at /etc/onceover; its
 # http.listen has to be "[::]:8080" for anybody outside of the container to see it.
-ARG NODE_IMAGE=node:24-bookworm-slim
+ARG NODE_IMAGE=node:26-bookworm-slim
 
 FROM ${NODE_IMAGE} AS packages
 WORKDIR /opt/onceover

@@ -223,9 +223,9 @@ onceover loads no Java classes. It accepts the following class names, because it
 in. It rejects any other class in these settings.
 
 ${
-    [...BUILT_IN_CLASSES].map(([name, classes]) => `\`${name}\`:\n\n${bullets(classes.map((one) => code([one])))}`)
-      .join("\n\n")
-  }
+  [...BUILT_IN_CLASSES].map(([name, classes]) => `\`${name}\`:\n\n${bullets(classes.map((one) => code([one])))}`)
+    .join("\n\n")
+}
 
 ### Rejected because onceover sets them
 

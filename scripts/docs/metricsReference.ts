@@ -7,8 +7,7 @@ const row = ([name, i]: readonly [string, Instrument]): string =>
   } | ${i.help} |`
 
 /** The whole page. */
-export const metricsReference = (): string =>
-  `# Metrics
+export const metricsReference = (): string => `# Metrics
 
 <!-- Generated from src/metrics by npm run docs. Do not edit. -->
 

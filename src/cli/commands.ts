@@ -90,9 +90,9 @@ export const helpText = (of: CommandName | null): string => {
   }
   const names = Object.keys(COMMANDS) as ReadonlyArray<CommandName>
   const commands = columns(names.map((name) => [signature(name), COMMANDS[name].text] as const))
-  const options = columns([["--help", "this text; after a command, its options"], [
-    "--version",
-    "the version and its commit"
-  ]])
+  const options = columns([
+    ["--help", "this text; after a command, its options"],
+    ["--version", "the version and its commit"]
+  ])
   return `onceover mirrors Kafka clusters, every record exactly once\n\nUsage: onceover COMMAND [OPTIONS]\n\nCommands:\n${commands}\n\nOptions:\n${options}\n\nExit codes:\n${EXIT_CODES}\n`
 }

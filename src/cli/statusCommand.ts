@@ -468,8 +468,10 @@ const colourOf = (state: string): number => COLOURS[state] ?? 33
 const paint = (line: string): string =>
   line
     .replace(/^( {2}state {6})(\w+)/, (_, head: string, state: string) => head + colourize(colourOf(state), state))
-    .replace(/^( {2}.* {2})(blocked|failed)(: |$)/, (_, head: string, state: string, tail: string) =>
-      head + colourize(colourOf(state), state) + tail)
+    .replace(
+      /^( {2}.* {2})(blocked|failed)(: |$)/,
+      (_, head: string, state: string, tail: string) => head + colourize(colourOf(state), state) + tail
+    )
 
 /** Renders one full screen, truncated so that the terminal does not scroll. */
 export const renderFrame = (text: string, screen: Screen): string => {

@@ -50,9 +50,7 @@ const makeIndex = (entries: ReadonlyArray<StartEntry>): StartIndex => {
 const indexes = new WeakMap<StartSettings["topicStart"], StartIndex>()
 
 const getIndex = ({ topicStart }: StartSettings): StartIndex => {
-  const index = indexes.get(topicStart) ?? makeIndex(topicStart)
-  indexes.set(topicStart, index)
-  return index
+  return indexes.getOrInsertComputed(topicStart, () => makeIndex(topicStart))
 }
 
 /** A key that names the topic wins wherever it stands, because Helm and other tools sort the keys of a map. */

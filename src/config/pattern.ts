@@ -72,9 +72,7 @@ const compiled = new Map<string, BoundedRegex>()
 
 const compileOnce = (source: string): BoundedRegex => {
   if (compiled.size >= MAX_COMPILED) compiled.clear()
-  const regex = compiled.get(source) ?? boundedRegex(source)
-  compiled.set(source, regex)
-  return regex
+  return compiled.getOrInsertComputed(source, () => boundedRegex(source))
 }
 
 /** The finder returns the index of the first pattern that matches a whole name, or -1. */

@@ -31,9 +31,7 @@ const listBootstrap = ({ settings }: ResolvedCluster) => splitList(settings["boo
 const findCluster = ({ clusters }: Clusters, alias: string): KnownCluster => {
   const cluster = clusters.get(alias)
   if (cluster === undefined) return { id: null, addresses: new Set() }
-  const found = known.get(cluster) ?? { id: null, addresses: new Set(listBootstrap(cluster)) }
-  known.set(cluster, found)
-  return found
+  return known.getOrInsertComputed(cluster, () => ({ id: null, addresses: new Set(listBootstrap(cluster)) }))
 }
 
 export const rememberCluster = (config: Clusters, alias: string, { brokers, id }: ClusterIdentity): void => {

@@ -37,8 +37,7 @@ export const shareClusters = <A, E>(work: Effect.Effect<A, E>): Effect.Effect<A,
       const candidate = yield* Effect.cached(
         Scope.provide(Effect.flatMap(makeCluster(alias, settings), toShared), scope)
       )
-      const client = clients.get(key) ?? candidate
-      clients.set(key, client)
+      const client = clients.getOrInsert(key, candidate)
       return yield* client
     })
     return Effect.provideService(work, OpenCluster, open)

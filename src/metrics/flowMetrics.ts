@@ -325,8 +325,7 @@ export const makeFlowMetrics = Effect.fnUntraced(function*(
 ): Effect.fn.Return<FlowMetrics, never, Scope.Scope> {
   const registry = yield* Metric.MetricRegistry
   const key = JSON.stringify([flow, yield* Metric.CurrentMetricAttributes])
-  const stopped = stoppedFlows.get(registry) ?? new Map<string, Series>()
-  stoppedFlows.set(registry, stopped)
+  const stopped = stoppedFlows.getOrInsertComputed(registry, () => new Map<string, Series>())
   const forget = (one: string): void => {
     stopped.get(one)?.remove()
     stopped.delete(one)

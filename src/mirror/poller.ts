@@ -31,7 +31,7 @@ const PREFETCH_MIN_BYTES = 256 * 1024
 
 const isWorthPrefetching = (outputs: ReadonlyArray<Output>): boolean =>
   outputs.reduce((sum, { bytes, ownsBuffer }) => ownsBuffer === true ? sum + bytes.length : sum, 0) >=
-    PREFETCH_MIN_BYTES
+  PREFETCH_MIN_BYTES
 
 export interface Poller<E> {
   /** True if the lane may delay a commit to collect more records. */

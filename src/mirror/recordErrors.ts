@@ -207,9 +207,10 @@ const findRejected = (output: Output, error: RecordRefused): ReadonlyMap<number,
   const { code, partition, topic, written } = error
   const errors = new Map<string | null, RecordRefused>()
   const toOwnError = (detail: string | null): RecordRefused => {
-    const own = errors.get(detail) ?? new RecordRefused({ code, partition, topic, written, detail, recordErrors: [] })
-    errors.set(detail, own)
-    return own
+    return errors.getOrInsertComputed(
+      detail,
+      () => new RecordRefused({ code, partition, topic, written, detail, recordErrors: [] })
+    )
   }
   iterateRecords(viewOf(output)).forEach((record, n) => {
     if (output.recordCount > 1 && !named.has(n)) return

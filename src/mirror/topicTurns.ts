@@ -103,8 +103,7 @@ class LaneQueues<E> {
 
   #add(polled: ReadonlyArray<Delivery>): void {
     for (const [topic, deliveries] of Map.groupBy(polled, (delivery) => delivery.topic)) {
-      const queue = this.#queues.get(topic) ?? { topic, deliveries: [], served: 0 }
-      this.#queues.set(topic, queue)
+      const queue = this.#queues.getOrInsertComputed(topic, () => ({ topic, deliveries: [], served: 0 }))
       this.#options.turns.set(queue, [...queue.deliveries, ...deliveries])
     }
   }

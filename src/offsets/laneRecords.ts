@@ -78,8 +78,11 @@ export const buildMapRecord = (
     const { partition, topic, topicId } = output.source
     const entry = draft(topic, topicId, partition)
     const key = `${output.topic}/${output.partition}`
-    const target = entry.targets.get(key) ?? { topic: output.topic, partition: output.partition, runs: new Runs() }
-    entry.targets.set(key, target)
+    const target = entry.targets.getOrInsertComputed(key, () => ({
+      topic: output.topic,
+      partition: output.partition,
+      runs: new Runs()
+    }))
     // A broker may acknowledge a retried batch without its offset. It is then only known to follow the lane's previous batch.
     const least = ends.get(key) ?? 0
     if (baseOffset >= 0) ends.set(key, Math.max(least, baseOffset + output.recordCount))

@@ -26,8 +26,7 @@ const histories = new WeakMap<TranslationSnapshot["records"], StoredHistory>()
 /** The target offset after the records of the source topic's deleted predecessors. 0 if it has none. */
 const findDeletedEnd = ({ map, records, target: bounds }: TranslationSnapshot, request: ResumeRequest): number => {
   const { partition, target, topic } = request
-  const history = histories.get(records) ?? readHistory(records)
-  histories.set(records, history)
+  const history = histories.getOrInsertComputed(records, () => readHistory(records))
   const source = history.source(topic)
   const targetId = bounds.topics.get(target.topic)?.id
   const ends = source.listPredecessorsIn(target.topic, targetId)

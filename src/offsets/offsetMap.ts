@@ -56,8 +56,7 @@ const merge = (entry: SourcePartitionMap, added: SourceEntry): void => {
   for (const { partition, runs, topic } of added.targets) {
     if (runs.length === 0) continue
     const name = targetKey(topic, partition)
-    const targetMap = entry.targets.get(name) ?? { topic, partition, runs: new Runs() }
-    entry.targets.set(name, targetMap)
+    const targetMap = entry.targets.getOrInsertComputed(name, () => ({ topic, partition, runs: new Runs() }))
     targetMap.runs.addAll(runs)
   }
 }

@@ -128,9 +128,11 @@ const chooseAgain = (
   Effect.scoped(Effect.gen(function*() {
     const clusters = yield* connectFlow(config, flow)
     return yield* chooseGuarantee(config, flow, clusters, { ...noopHooks, log, instance: "" })
-  })).pipe(Effect.catch((error) =>
-    Effect.as(Effect.logDebug(`could not check which bindings are available: ${error.message}`), null)
-  ))
+  })).pipe(
+    Effect.catch((error) =>
+      Effect.as(Effect.logDebug(`could not check which bindings are available: ${error.message}`), null)
+    )
+  )
 
 export interface GuaranteeWatchOptions extends Pick<ConnectedFlow, "config" | "flow" | "clusters"> {
   readonly chosen: ChosenBinding

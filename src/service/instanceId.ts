@@ -35,8 +35,10 @@ const makePath = (flow: string, n: number): string => {
 const listen = (path: string): Effect.Effect<Server | "taken" | "impossible"> =>
   Effect.callback((resume) => {
     const server = createServer((socket) => socket.destroy())
-    server.once("error", (error: NodeJS.ErrnoException) =>
-      resume(Effect.succeed(error.code === "EADDRINUSE" ? "taken" : "impossible")))
+    server.once(
+      "error",
+      (error: NodeJS.ErrnoException) => resume(Effect.succeed(error.code === "EADDRINUSE" ? "taken" : "impossible"))
+    )
     server.listen(path, () => {
       // This socket must not keep the process alive.
       server.unref()

@@ -79,11 +79,15 @@ const allowOwnState = (flow: ResolvedFlow, { target, targetAdmin }: FlowClusters
 }
 
 const allowTransactions = (flow: ResolvedFlow, client: Cluster): ReadonlyArray<Acl> =>
-  allow(client, ["WRITE"], [{
-    resourceType: TRANSACTIONAL_ID_RESOURCE,
-    resourceName: `onceover.${flow.name}`,
-    patternType: PREFIXED
-  }])
+  allow(
+    client,
+    ["WRITE"],
+    [{
+      resourceType: TRANSACTIONAL_ID_RESOURCE,
+      resourceName: `onceover.${flow.name}`,
+      patternType: PREFIXED
+    }]
+  )
 
 export const describeNoBinding = (flow: ResolvedFlow, choice: BindingChoice): string => {
   const why = flow.exactlyOnceFallback === "fail"

@@ -187,10 +187,10 @@ export const startReplays = Effect.fnUntraced(function*(options: StartReplaysOpt
       const command = makeCancelReplay(file, name, pending[0]?.topic.source ?? "")
       const advice = {
         message: `the replay of ${names} starts when every member has left group ${groupId}`,
-        remedies: [{ text: "If another deployment uses that group, stop it" }, {
-          text: "To cancel the replay instead",
-          command
-        }]
+        remedies: [
+          { text: "If another deployment uses that group, stop it" },
+          { text: "To cancel the replay instead", command }
+        ]
       }
       state.problems.report(STALL, [advice])
       yield* Effect.sleep(POLL_MS)

@@ -70,13 +70,18 @@ const send = (
   topics: ReadonlyArray<string> | null,
   timeoutMs: number
 ): Effect.Effect<Heartbeat, WireError> =>
-  core.cluster.request({ kind: "group", key: core.groupId }, shareGroupHeartbeat, {
-    groupId: core.groupId,
-    memberId: core.memberId,
-    memberEpoch: epoch,
-    rackId: epoch === 0 ? core.rack : null,
-    subscribedTopicNames: topics
-  }, { purpose: purposeOf(core), timeoutMs })
+  core.cluster.request(
+    { kind: "group", key: core.groupId },
+    shareGroupHeartbeat,
+    {
+      groupId: core.groupId,
+      memberId: core.memberId,
+      memberEpoch: epoch,
+      rackId: epoch === 0 ? core.rack : null,
+      subscribedTopicNames: topics
+    },
+    { purpose: purposeOf(core), timeoutMs }
+  )
 
 /**
  * Handles TOPIC_AUTHORIZATION_FAILED. A member that has joined stays in the group with its previous subscription by omitting

@@ -43,10 +43,12 @@ const readCoordinatorState = (
       return isRetriable(error) ? Effect.fail(error) : Effect.succeed(null)
     }
     const key = `${groupId}:${topicId}:${partition}`
-    const { coordinators } = yield* cluster.request({ kind: "any" }, findCoordinator, {
-      keyType: SHARE_KEY,
-      coordinatorKeys: [key]
-    }, { minVersion: 6 })
+    const { coordinators } = yield* cluster.request(
+      { kind: "any" },
+      findCoordinator,
+      { keyType: SHARE_KEY, coordinatorKeys: [key] },
+      { minVersion: 6 }
+    )
     const found = coordinators.find((one) => one.key === key)
     if (found === undefined) return null
     if (found.errorCode !== 0) return yield* failed("FindCoordinator", found.errorCode, found.errorMessage)

@@ -49,8 +49,7 @@ const samplePartitions = Effect.fnUntraced(function*(logs: ReadonlyArray<Partiti
 
 const readContents = Effect.fnUntraced(
   function*(cluster: Cluster, { id, name }: NamedTopic) {
-    const known = confirmed.get(cluster) ?? new Set()
-    confirmed.set(cluster, known)
+    const known = confirmed.getOrInsertComputed(cluster, () => new Set())
     const key = `${name} ${id}`
     if (known.has(key)) return "heartbeats"
     const logs = (yield* openLogs(cluster, [name])).get(name)

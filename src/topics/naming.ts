@@ -85,9 +85,7 @@ const applicationTopics = new WeakMap<ResolvedFlow["offsets"], Set<string>>()
 
 const getApplicationTopics = (flow: ResolvedFlow): Set<string> => {
   const { offsets } = flow.reverses ?? flow
-  const known = applicationTopics.get(offsets) ?? new Set()
-  applicationTopics.set(offsets, known)
-  return known
+  return applicationTopics.getOrInsertComputed(offsets, () => new Set())
 }
 
 export const listApplicationTopics: (flow: ResolvedFlow) => ReadonlySet<string> = getApplicationTopics

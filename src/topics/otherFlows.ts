@@ -77,9 +77,7 @@ const deriveRoutes = ({ name, records }: FlowRecords): ReadonlyArray<OtherRoute>
 const knownRoutes = new WeakMap<FlowRecords, ReadonlyArray<OtherRoute>>()
 
 const listRoutes = (flow: FlowRecords): ReadonlyArray<OtherRoute> => {
-  const routes = knownRoutes.get(flow) ?? deriveRoutes(flow)
-  knownRoutes.set(flow, routes)
-  return routes
+  return knownRoutes.getOrInsertComputed(flow, () => deriveRoutes(flow))
 }
 
 export const toOtherFlows = ({ flows, unread }: ControlTopics): OtherFlows => {

@@ -18,16 +18,6 @@ const MAX_NODES = 10_000
 /** The suffix that on.topic.recreated: new-topic appends. */
 const GENERATION = /\.\d+$/
 
-const memoize = <K, V>(
-  cache: { get(key: K): V | undefined; set(key: K, value: V): unknown },
-  key: K,
-  make: () => V
-): V => {
-  const value = cache.get(key) ?? make()
-  cache.set(key, value)
-  return value
-}
-
 interface Edge {
   readonly naming: Naming
   /** The entries of topic.mapping, by target name. */
@@ -44,7 +34,7 @@ const getEdge = (config: ResolvedConfig, flow: ResolvedFlow): Edge => {
   const revision = getIdentitiesRevision()
   const known = edges.get(flow)
   if (known?.revision !== revision || known.flows !== config.flows) edges.delete(flow)
-  return memoize(edges, flow, () => ({
+  return edges.getOrInsertComputed(flow, () => ({
     // Aliases stand in for cluster ids, which are unknown without a connection.
     naming: namingOf(config, flow, { sourceId: flow.source, targetId: flow.target }),
     mappedFrom: Map.groupBy(flow.topicMapping, ([, target]) => target),
@@ -111,7 +101,7 @@ export const loopsBack = (
   topic: string,
   through: "all flows" | "enabled flows" = "all flows"
 ): boolean =>
-  memoize(getEdge(config, flow).results, `${through} ${topic}`, () => {
+  getEdge(config, flow).results.getOrInsertComputed(`${through} ${topic}`, () => {
     const first = targetName(config, flow, topic)
     const flows = config.flows.filter(({ enabled }) => enabled || through === "all flows")
     return first !== null && flow.reverses === undefined &&
@@ -139,8 +129,7 @@ export const findDuplicateRoute = (config: ResolvedConfig, flow: ResolvedFlow, t
 
 /** Whether the flow would write to a target topic, if its source had a matching topic. */
 export const mayWriteTo = (config: ResolvedConfig, flow: ResolvedFlow, target: string): boolean =>
-  memoize(
-    getEdge(config, flow).results,
+  getEdge(config, flow).results.getOrInsertComputed(
     `writes ${target}`,
     () => [target, target.replace(GENERATION, "")].some((name) => sourceNames(config, flow, name).length > 0)
   )
@@ -155,8 +144,7 @@ export const mayMirrorTopic = (config: ResolvedConfig, flow: ResolvedFlow, topic
 
 /** Whether the flow would write to a target topic from a topic of another name, to which no flow mirrors the records back. */
 export const writesRenamedCopy = (config: ResolvedConfig, flow: ResolvedFlow, target: string): boolean =>
-  memoize(
-    getEdge(config, flow).results,
+  getEdge(config, flow).results.getOrInsertComputed(
     `renames to ${target}`,
     () =>
       [target, target.replace(GENERATION, "")].some((name) =>

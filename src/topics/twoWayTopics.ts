@@ -45,9 +45,7 @@ const CONCURRENCY = 16
 const evidenceByFlow = new WeakMap<ResolvedFlow, Evidence>()
 
 const getEvidence = (flow: ResolvedFlow): Evidence => {
-  const evidence = evidenceByFlow.get(flow) ?? { written: new Set(), sampled: new Set() }
-  evidenceByFlow.set(flow, evidence)
-  return evidence
+  return evidenceByFlow.getOrInsertComputed(flow, () => ({ written: new Set(), sampled: new Set() }))
 }
 
 /**

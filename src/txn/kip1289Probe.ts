@@ -82,9 +82,9 @@ export const probeBrokers = (cluster: Cluster): Effect.Effect<Support, WireError
     const results = yield* Effect.forEach(brokers, ({ id }) => probeBroker(cluster, id), { concurrency: "unbounded" })
     return results.find(({ supported }) => !supported) ?? { supported: true } as const
   }).pipe(
-    Effect.catchTag("UnsupportedError", () =>
-      Effect.succeed(unsupported("the brokers do not offer TxnShareAcknowledge"))),
-    Effect.ensuring(Effect.suspend(() =>
-      cluster.release(PURPOSE)
-    ))
+    Effect.catchTag(
+      "UnsupportedError",
+      () => Effect.succeed(unsupported("the brokers do not offer TxnShareAcknowledge"))
+    ),
+    Effect.ensuring(Effect.suspend(() => cluster.release(PURPOSE)))
   )

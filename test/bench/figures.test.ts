@@ -7,11 +7,15 @@ const samples = (...rows: ReadonlyArray<[seconds: number, cpuSeconds: number, of
 
 describe("figures of a run", () => {
   it("exclude startup, CPU time of earlier runs, and the wait at the end", () => {
-    const run = samples([0, 70, 0], [5, 74, 10], [6, 75, 20], [7, 76, 60], [8, 77, 100 - 5], [9, 78, 100], [
-      20,
-      90,
-      100
-    ])
+    const run = samples(
+      [0, 70, 0],
+      [5, 74, 10],
+      [6, 75, 20],
+      [7, 76, 60],
+      [8, 77, 100 - 5],
+      [9, 78, 100],
+      [20, 90, 100]
+    )
     assert.deepStrictEqual(computeThroughput(run, 2e9), { mbPerSecond: 750, cpuSecondsPerGb: 2 / 1.5, seconds: 2 })
   })
 

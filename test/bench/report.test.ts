@@ -67,10 +67,13 @@ describe("the benchmark's tables", () => {
 
   it("keep a backlog apart from a steady load, and have a baseline next to its mode", () => {
     const runs = [steady("equal", 20, 0.2), backlog("baseline share", 100, 4), backlog("share", 110, 2, 120)]
-    assert.deepStrictEqual([linesOf("memory", ...runs), linesOf("latency", ...runs)], [
-      ["| peak memory | share mode | baseline |", "| 16 KB batches, three replicas | 120 MB | 100 MB |"],
-      ["| median latency | `offsets: equal` |", "| 0.5 MB/s, three replicas | 20 ms |"]
-    ])
+    assert.deepStrictEqual(
+      [linesOf("memory", ...runs), linesOf("latency", ...runs)],
+      [
+        ["| peak memory | share mode | baseline |", "| 16 KB batches, three replicas | 120 MB | 100 MB |"],
+        ["| median latency | `offsets: equal` |", "| 0.5 MB/s, three replicas | 20 ms |"]
+      ]
+    )
   })
 })
 

@@ -11,9 +11,9 @@ const KAFKA_JARS = join(projectRoot, ".tools/kafka", versions.kafka, "libs/*")
 const KAFKAJS = "2.2.4"
 /** The first package of each names its folder. All dependencies are listed, so that none is unpinned. */
 const PYTHON_PACKAGES = {
-  old: ["kafka-python==2.0.2"],
-  newest: ["kafka-python==3.0.12"],
-  aiokafka: ["aiokafka==0.14.0", "async-timeout==5.0.1", "packaging==26.3", "typing-extensions==4.16.0"]
+  old: ["kafka-python==2.0.2", "six==1.17.0"],
+  newest: ["kafka-python==3.0.13"],
+  aiokafka: ["aiokafka==0.15.0", "async-timeout==5.0.1", "packaging==26.4", "typing-extensions==4.16.0"]
 } as const
 
 const toJavaTool = (name: string): string =>

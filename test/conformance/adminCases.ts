@@ -127,10 +127,12 @@ const topics: ReadonlyArray<Case> = [
       is(yield* b.configure(GROUP, group, { "share.delivery.count.limit": "10" }), "NONE")
       is((yield* settles(b, GROUP, group, "share.delivery.count.limit", "10"))[0], "10")
       for (
-        const [key, value] of [["share.auto.offset.reset", "latest"], ["share.isolation.level", "read_uncommitted"], [
-          "share.record.lock.duration.ms",
-          "30000"
-        ], ["share.partition.max.record.locks", "2000"]] as const
+        const [key, value] of [
+          ["share.auto.offset.reset", "latest"],
+          ["share.isolation.level", "read_uncommitted"],
+          ["share.record.lock.duration.ms", "30000"],
+          ["share.partition.max.record.locks", "2000"]
+        ] as const
       ) {
         is((yield* settingOf(b, GROUP, group, key))[0], value)
       }
@@ -169,8 +171,10 @@ const commit = (
       memberId: member.id,
       topics: [{ name: topic, topicId, partitions }]
     }
-    const answer = yield* eventually(b.cluster.request(atGroup(groupId), offsetCommit, request), (a) =>
-      !COMING.has(a.topics[0]!.partitions[0]!.errorCode))
+    const answer = yield* eventually(
+      b.cluster.request(atGroup(groupId), offsetCommit, request),
+      (a) => !COMING.has(a.topics[0]!.partitions[0]!.errorCode)
+    )
     return nameOf(answer.topics[0]!.partitions[0]!.errorCode)
   })
 const committed = (b: Bench, groupId: string, topic: string) =>
@@ -188,14 +192,12 @@ const committed = (b: Bench, groupId: string, topic: string) =>
 const PROTOCOL = { name: "range", metadata: Buffer.from([0, 1, 0, 0, 0, 0, 0xff, 0xff, 0xff, 0xff]) }
 const join = (b: Bench, groupId: string, memberId: string, protocols: ReadonlyArray<typeof PROTOCOL> = [PROTOCOL]) =>
   eventually(
-    b.cluster.request(atGroup(groupId), joinGroup, {
-      groupId,
-      sessionTimeoutMs: 10_000,
-      rebalanceTimeoutMs: 10_000,
-      memberId,
-      protocolType: "consumer",
-      protocols
-    }, { purpose: memberId }),
+    b.cluster.request(
+      atGroup(groupId),
+      joinGroup,
+      { groupId, sessionTimeoutMs: 10_000, rebalanceTimeoutMs: 10_000, memberId, protocolType: "consumer", protocols },
+      { purpose: memberId }
+    ),
     (a) => !COMING.has(a.errorCode)
   )
 /** Joins alone and has its own assignment: the group is stable. */
@@ -241,13 +243,16 @@ const groups: ReadonlyArray<Case> = [
       const first = yield* join(b, group, "")
       is([nameOf(first.errorCode), first.memberId !== ""], ["MEMBER_ID_REQUIRED", true])
       const second = yield* join(b, group, first.memberId)
-      is([
-        nameOf(second.errorCode),
-        second.generationId,
-        second.leader === first.memberId,
-        second.protocolName,
-        second.members.length
-      ], ["NONE", 1, true, "range", 1])
+      is(
+        [
+          nameOf(second.errorCode),
+          second.generationId,
+          second.leader === first.memberId,
+          second.protocolName,
+          second.members.length
+        ],
+        ["NONE", 1, true, "range", 1]
+      )
     })),
   claim("the leader's assignment is what a member gets", (b) =>
     Effect.gen(function*() {
@@ -322,8 +327,10 @@ const groups: ReadonlyArray<Case> = [
       const group = b.unique("group")
       yield* alone(b, group)
       const drop = (id: string) =>
-        Effect.map(b.cluster.request(atGroup(id), deleteGroups, { groupsNames: [id] }), (a) =>
-          nameOf(a.results[0]!.errorCode))
+        Effect.map(
+          b.cluster.request(atGroup(id), deleteGroups, { groupsNames: [id] }),
+          (a) => nameOf(a.results[0]!.errorCode)
+        )
       is([yield* drop(group), yield* drop(b.unique("none"))], ["NON_EMPTY_GROUP", "GROUP_ID_NOT_FOUND"])
     }))
 ]

@@ -115,8 +115,10 @@ export const makeBench = (cluster: Cluster) => {
     Effect.gen(function*() {
       const name = unique("conf")
       yield* createTopic(name, partitions, settings)
-      yield* eventually(cluster.topics([name]), (found) =>
-        found.get(name)?.partitions.every((p) => p.leader >= 0) ?? false)
+      yield* eventually(
+        cluster.topics([name]),
+        (found) => found.get(name)?.partitions.every((p) => p.leader >= 0) ?? false
+      )
       return name
     })
 
@@ -228,12 +230,17 @@ export const makeBench = (cluster: Cluster) => {
   ) =>
     Effect.map(
       ready(
-        cluster.request(txn === null ? { kind: "any" } : coordinator(txn), initProducerId, {
-          transactionalId: txn,
-          transactionTimeoutMs: o.timeoutMs ?? 60_000,
-          producerId: o.pid ?? -1,
-          producerEpoch: o.epoch ?? -1
-        }, { maxVersion: o.maxVersion ?? 5 }),
+        cluster.request(
+          txn === null ? { kind: "any" } : coordinator(txn),
+          initProducerId,
+          {
+            transactionalId: txn,
+            transactionTimeoutMs: o.timeoutMs ?? 60_000,
+            producerId: o.pid ?? -1,
+            producerEpoch: o.epoch ?? -1
+          },
+          { maxVersion: o.maxVersion ?? 5 }
+        ),
         (a) => a.errorCode
       ),
       (a): Identity => ({ code: nameOf(a.errorCode), pid: a.producerId, epoch: a.producerEpoch })
@@ -248,12 +255,12 @@ export const makeBench = (cluster: Cluster) => {
     maxVersion = 5
   ) =>
     Effect.map(
-      cluster.request(coordinator(txn), endTxn, {
-        transactionalId: txn,
-        producerId: id.pid,
-        producerEpoch: id.epoch,
-        committed
-      }, { maxVersion }),
+      cluster.request(
+        coordinator(txn),
+        endTxn,
+        { transactionalId: txn, producerId: id.pid, producerEpoch: id.epoch, committed },
+        { maxVersion }
+      ),
       (a): Identity => ({ code: nameOf(a.errorCode), pid: a.producerId, epoch: a.producerEpoch })
     )
   const add = (

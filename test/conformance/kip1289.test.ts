@@ -118,11 +118,10 @@ describe("KIP-1289", () => {
 
   claim("several calls belong to one transaction, gaps too", (g) =>
     Effect.gen(function*() {
-      is([yield* g.stage(0, 0, ack.accept), yield* g.stage(1, 1, ack.gap), yield* g.stage(2, 3, ack.accept)], [
-        "NONE",
-        "NONE",
-        "NONE"
-      ])
+      is(
+        [yield* g.stage(0, 0, ack.accept), yield* g.stage(1, 1, ack.gap), yield* g.stage(2, 3, ack.accept)],
+        ["NONE", "NONE", "NONE"]
+      )
       yield* ended(g, true)
       is(startOf(g), 4)
     }))
@@ -147,10 +146,10 @@ describe("KIP-1289", () => {
   claim("records that the member does not hold are rejected", (g) =>
     Effect.gen(function*() {
       yield* g.m.acknowledge([[2, 2, ack.accept]])
-      is([yield* g.stage(1, 2, ack.accept), yield* g.stage(9, 9, ack.accept)], [
-        "INVALID_RECORD_STATE",
-        "INVALID_RECORD_STATE"
-      ])
+      is(
+        [yield* g.stage(1, 2, ack.accept), yield* g.stage(9, 9, ack.accept)],
+        ["INVALID_RECORD_STATE", "INVALID_RECORD_STATE"]
+      )
       is(states(g), ["0 acquired 1", "1 acquired 1", "2 acknowledged 1", "3 acquired 1"])
     }))
 
@@ -209,10 +208,10 @@ describe("KIP-1289", () => {
 
   claim("the ids are required", (g) =>
     Effect.gen(function*() {
-      is([yield* g.stage(0, 0, ack.accept, { txn: null }), yield* g.stage(0, 0, ack.accept, { memberId: "" })], [
-        "INVALID_REQUEST",
-        "INVALID_REQUEST"
-      ])
+      is(
+        [yield* g.stage(0, 0, ack.accept, { txn: null }), yield* g.stage(0, 0, ack.accept, { memberId: "" })],
+        ["INVALID_REQUEST", "INVALID_REQUEST"]
+      )
     }))
 
   claim("a broker whose feature was downgraded does not support it", (g) =>

@@ -41,11 +41,11 @@ const flipped = (at: number) => (bytes: Buffer): Buffer => {
 }
 
 const refusals: ReadonlyArray<Case> = [
-  sends("gives offsets one after the other", [[["a"], {}, "NONE@0"], [["b", "c"], {}, "NONE@1"], [
-    ["d"],
-    {},
-    "NONE@3"
-  ]]),
+  sends("gives offsets one after the other", [
+    [["a"], {}, "NONE@0"],
+    [["b", "c"], {}, "NONE@1"],
+    [["d"], {}, "NONE@3"]
+  ]),
   sends("takes acks of 1", [[["a"], { acks: 1 }, "NONE@0"]]),
   sends("refuses acks of 2", [[["a"], { acks: 2 }, "INVALID_REQUIRED_ACKS"]]),
   sends("refuses a batch whose checksum does not fit", [[["aaaa"], { spoil: flipped(64) }, "CORRUPT_MESSAGE"]]),
@@ -55,9 +55,12 @@ const refusals: ReadonlyArray<Case> = [
     [["x".repeat(2000)], {}, "MESSAGE_TOO_LARGE"],
     [["x"], {}, "NONE@0"]
   ], { "max.message.bytes": "1000" }),
-  sends("refuses a record without a key where the topic is compacted", [[["a"], {}, "INVALID_RECORD"], [["a"], {
-    key: "k"
-  }, "NONE@0"]], { "cleanup.policy": "compact" }),
+  sends("refuses a record without a key where the topic is compacted", [
+    [["a"], {}, "INVALID_RECORD"],
+    [["a"], {
+      key: "k"
+    }, "NONE@0"]
+  ], { "cleanup.policy": "compact" }),
   sends("takes compressed batches", [[["a", "b"], { codec: "gzip" }, "NONE@0"], [["c"], { codec: "lz4" }, "NONE@2"]]),
   sends("min.insync.replicas asks for no more replicas than there are to be", [[["a"], {}, "NONE@0"]], {
     "min.insync.replicas": "2"
@@ -87,18 +90,16 @@ const sequences: ReadonlyArray<Case> = [
     [0, ["0"], "OUT_OF_ORDER_SEQUENCE_NUMBER"]
   ]),
   idempotent("refuses a gap", [[0, ["a"], "NONE@0"], [2, ["c"], "OUT_OF_ORDER_SEQUENCE_NUMBER"], [1, ["b"], "NONE@1"]]),
-  idempotent("refuses a repeated first sequence with another length", [[0, ["a", "b"], "NONE@0"], [
-    0,
-    ["a"],
-    "OUT_OF_ORDER_SEQUENCE_NUMBER"
-  ]]),
+  idempotent("refuses a repeated first sequence with another length", [
+    [0, ["a", "b"], "NONE@0"],
+    [0, ["a"], "OUT_OF_ORDER_SEQUENCE_NUMBER"]
+  ]),
   idempotent("takes any first sequence of a producer it does not know", [[7, ["a"], "NONE@0"], [8, ["b"], "NONE@1"]]),
-  idempotent("a new epoch starts at sequence 0", [[0, ["a"], "NONE@0"], [1, ["b"], "OUT_OF_ORDER_SEQUENCE_NUMBER", 1], [
-    0,
-    ["b"],
-    "NONE@1",
-    1
-  ]]),
+  idempotent("a new epoch starts at sequence 0", [
+    [0, ["a"], "NONE@0"],
+    [1, ["b"], "OUT_OF_ORDER_SEQUENCE_NUMBER", 1],
+    [0, ["b"], "NONE@1", 1]
+  ]),
   idempotent("refuses an epoch that is over", [[0, ["a"], "NONE@0", 1], [0, ["b"], "INVALID_PRODUCER_EPOCH", 0]]),
   idempotent("sequences go on at 0 after the largest", [[2147483646, ["a", "b"], "NONE@0"], [0, ["c"], "NONE@2"]])
 ]
@@ -163,12 +164,15 @@ const reading: ReadonlyArray<Case> = [
   claim("an empty log begins and ends at 0 and has no time", (b) =>
     Effect.gen(function*() {
       const topic = yield* b.topic()
-      is([
-        yield* b.offsetAt(topic, -2),
-        yield* b.offsetAt(topic, -1),
-        yield* b.offsetAt(topic, -3),
-        yield* b.offsetAt(topic, 1)
-      ], [0, 0, -1, -1])
+      is(
+        [
+          yield* b.offsetAt(topic, -2),
+          yield* b.offsetAt(topic, -1),
+          yield* b.offsetAt(topic, -3),
+          yield* b.offsetAt(topic, 1)
+        ],
+        [0, 0, -1, -1]
+      )
     })),
   claim("deleted records are out of range, and the log begins behind them", (b) =>
     Effect.gen(function*() {
@@ -233,11 +237,10 @@ const reading: ReadonlyArray<Case> = [
       const topic = yield* b.topic(1, { "message.timestamp.type": "LogAppendTime" })
       const answer = yield* b.sendTo(topic, ["a"], { timestamp: 5n })
       const [batch] = (yield* b.read(topic)).batches
-      is([batch!.timestampType, Number(batch!.maxTimestamp) === answer.logAppendTimeMs, batch!.crcIsValid()], [
-        "logAppend",
-        true,
-        true
-      ])
+      is(
+        [batch!.timestampType, Number(batch!.maxTimestamp) === answer.logAppendTimeMs, batch!.crcIsValid()],
+        ["logAppend", true, true]
+      )
     })),
   claim("keeps a producer's time otherwise, and puts its own epoch and offset in", (b) =>
     Effect.gen(function*() {
@@ -245,13 +248,10 @@ const reading: ReadonlyArray<Case> = [
       yield* b.send(topic, ["z"])
       const answer = yield* b.sendTo(topic, ["a"], { timestamp: 1_700_000_000_123n })
       const batch = (yield* b.read(topic, 0, 1)).batches[0]!
-      is([
-        answer.logAppendTimeMs,
-        batch.timestampType,
-        batch.maxTimestamp,
-        batch.baseOffset,
-        batch.partitionLeaderEpoch
-      ], [-1, "create", 1_700_000_000_123n, 1, 0])
+      is(
+        [answer.logAppendTimeMs, batch.timestampType, batch.maxTimestamp, batch.baseOffset, batch.partitionLeaderEpoch],
+        [-1, "create", 1_700_000_000_123n, 1, 0]
+      )
     })),
   claim("readers of committed records see what no transaction wrote at once", (b) =>
     Effect.gen(function*() {

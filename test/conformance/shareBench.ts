@@ -82,18 +82,23 @@ export const shareMember = (given: ShareGroupGiven, joins = true) =>
         const limits = renewing
           ? { maxWaitMs: 0, maxRecords: 0, maxBytes: 0 }
           : { maxWaitMs: o.maxWaitMs ?? 0, maxRecords: o.maxRecords ?? 500, maxBytes: 1_000_000 }
-        const answer = yield* b.cluster.request(leader, shareFetch, {
-          groupId,
-          memberId,
-          shareSessionEpoch: sent,
-          minBytes: renewing ? 0 : 1,
-          ...limits,
-          batchSize: o.batchSize ?? 500,
-          shareAcquireMode: o.strict === true ? 1 : 0,
-          isRenewAck: renewing,
-          topics: sent === 0 || (o.acks ?? []).length > 0 ? [{ topicId, partitions: [partition] }] : [],
-          forgottenTopicsData: []
-        }, { purpose })
+        const answer = yield* b.cluster.request(
+          leader,
+          shareFetch,
+          {
+            groupId,
+            memberId,
+            shareSessionEpoch: sent,
+            minBytes: renewing ? 0 : 1,
+            ...limits,
+            batchSize: o.batchSize ?? 500,
+            shareAcquireMode: o.strict === true ? 1 : 0,
+            isRenewAck: renewing,
+            topics: sent === 0 || (o.acks ?? []).length > 0 ? [{ topicId, partitions: [partition] }] : [],
+            forgottenTopicsData: []
+          },
+          { purpose }
+        )
         if (answer.errorCode === 0) epoch = sent === -1 ? 0 : sent + 1
         const found = answer.responses[0]?.partitions[0]
         return {
@@ -115,15 +120,20 @@ export const shareMember = (given: ShareGroupGiven, joins = true) =>
       acknowledge: (acks: ReadonlyArray<Ack>, o: { readonly epoch?: number; readonly renewing?: boolean } = {}) =>
         Effect.gen(function*() {
           const sent = o.epoch ?? epoch
-          const answer = yield* b.cluster.request(leader, shareAcknowledge, {
-            groupId,
-            memberId,
-            shareSessionEpoch: sent,
-            isRenewAck: o.renewing ?? false,
-            topics: acks.length === 0
-              ? []
-              : [{ topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches: batchesOf(acks) }] }]
-          }, { purpose })
+          const answer = yield* b.cluster.request(
+            leader,
+            shareAcknowledge,
+            {
+              groupId,
+              memberId,
+              shareSessionEpoch: sent,
+              isRenewAck: o.renewing ?? false,
+              topics: acks.length === 0
+                ? []
+                : [{ topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches: batchesOf(acks) }] }]
+            },
+            { purpose }
+          )
           if (answer.errorCode === 0) epoch = sent === -1 ? 0 : sent + 1
           return answer.errorCode !== 0
             ? `top ${nameOf(answer.errorCode)}`

@@ -18,14 +18,19 @@ export const shareRoomCases: ReadonlyArray<Case> = [
           Effect.gen(function*() {
             const partitions = [0, 1, 2, 3].map((partitionIndex) => ({ partitionIndex, acknowledgementBatches: [] }))
             const limits = { maxWaitMs: 0, minBytes: 1, maxBytes, maxRecords: 500, batchSize: 500 }
-            const answer = yield* b.cluster.request(leader, shareFetch, {
-              groupId,
-              memberId,
-              shareSessionEpoch: epoch++,
-              ...limits,
-              topics: [{ topicId, partitions }],
-              forgottenTopicsData: []
-            }, { purpose: memberId })
+            const answer = yield* b.cluster.request(
+              leader,
+              shareFetch,
+              {
+                groupId,
+                memberId,
+                shareSessionEpoch: epoch++,
+                ...limits,
+                topics: [{ topicId, partitions }],
+                forgottenTopicsData: []
+              },
+              { purpose: memberId }
+            )
             return (answer.responses[0]?.partitions ?? []).filter((p) => p.acquiredRecords.length > 0).length
           })
         const sendAll = (value: string) =>

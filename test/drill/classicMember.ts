@@ -113,12 +113,12 @@ class ClassicMember {
     this.#memberId = joined.memberId
     this.#generationId = joined.generationId
     const assignments = yield* assignCooperatively(joined.members, (all) => this.#listPartitions(all))
-    const synced = yield* this.#cluster.request(this.#to, syncGroup, {
-      ...this.#identity,
-      protocolType: "consumer",
-      protocolName: joined.protocolName,
-      assignments
-    }, { timeoutMs: this.#sessionMs + 3_000 })
+    const synced = yield* this.#cluster.request(
+      this.#to,
+      syncGroup,
+      { ...this.#identity, protocolType: "consumer", protocolName: joined.protocolName, assignments },
+      { timeoutMs: this.#sessionMs + 3_000 }
+    )
     yield* this.#check(syncGroup.name, synced.errorCode)
     this.#seenAtMs = yield* Clock.currentTimeMillis
     this.#partitions = JSON.stringify(partitions)

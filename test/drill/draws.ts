@@ -55,20 +55,21 @@ const STATE_COMMANDS = ["promote", "force", "pause", "resume"]
 const MEANWHILE = ["produce", "consume", "kill", "freeze", "wake", "down", "stall", "retention", "grow", "reload"]
 
 /** A command that may be repeated, killed halfway, or overlap with another step. If `races`, it always meets a rival. */
-const command = (draw: (dice: Dice) => CommandLine, rivals: ReadonlyArray<string> = [], races = false) =>
-(
-  dice: Dice
-): CommandStep => {
-  const plain: CommandStep = { do: "onceover", ...draw(dice), topic: drawTopic(dice) }
-  const countsWrites = dice.chance(0.7)
-  const point = { countsWrites, at: countsWrites ? dice.pick([1, 1, 1, 2, 2, 3, 4, 6, 9]) : dice.int(1, 120) }
-  const roll = races ? 1 : dice.next()
-  if (roll < 0.62) return plain
-  if (roll < 0.72) return { ...plain, repeats: true }
-  if (roll < 0.82) return { ...plain, killed: point, repeats: dice.chance(0.7) }
-  const steps = drawSteps(dice, dice.pick((races || dice.chance(0.6)) && rivals.length > 0 ? rivals : MEANWHILE))
-  return { ...plain, meanwhile: { ...point, holds: dice.chance(0.6), steps: steps.map(simplifyStep) } }
-}
+const command =
+  (draw: (dice: Dice) => CommandLine, rivals: ReadonlyArray<string> = [], races = false) =>
+  (
+    dice: Dice
+  ): CommandStep => {
+    const plain: CommandStep = { do: "onceover", ...draw(dice), topic: drawTopic(dice) }
+    const countsWrites = dice.chance(0.7)
+    const point = { countsWrites, at: countsWrites ? dice.pick([1, 1, 1, 2, 2, 3, 4, 6, 9]) : dice.int(1, 120) }
+    const roll = races ? 1 : dice.next()
+    if (roll < 0.62) return plain
+    if (roll < 0.72) return { ...plain, repeats: true }
+    if (roll < 0.82) return { ...plain, killed: point, repeats: dice.chance(0.7) }
+    const steps = drawSteps(dice, dice.pick((races || dice.chance(0.6)) && rivals.length > 0 ? rivals : MEANWHILE))
+    return { ...plain, meanwhile: { ...point, holds: dice.chance(0.6), steps: steps.map(simplifyStep) } }
+  }
 
 const scoped = (name: string, ...flags: ReadonlyArray<readonly [chance: number, flag: string]>) =>
   command((dice) => {
@@ -112,10 +113,12 @@ export const DRAWS: Readonly<Record<string, Draw>> = {
 
   // onceover's commands
   promote: afterStoppingClients(
-    scoped("promote", [0.08, "--dry-run"], [0.1, "--allow unread-records --allow unread-before-start"], [
-      0.05,
-      "--allow differences --allow copies-deleted"
-    ]),
+    scoped(
+      "promote",
+      [0.08, "--dry-run"],
+      [0.1, "--allow unread-records --allow unread-before-start"],
+      [0.05, "--allow differences --allow copies-deleted"]
+    ),
     0.75
   ),
   force: afterStoppingClients(scoped("promote", [1, "--force"], [0.05, "--dry-run"]), 0.3),

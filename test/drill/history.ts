@@ -117,9 +117,13 @@ const runFlowHistory = ({ seed, setup, steps }: FlowHistory, stage: Stage, rule:
         }
         yield* recover(world)
         judgeSecrecy(world)
-      }).pipe(Effect.catchDefect((defect) =>
-        Effect.sync(() => world.fail({ invariant: 6, rule: "the drill failed", detail: `${(defect as Error).stack}` }))
-      ))
+      }).pipe(
+        Effect.catchDefect((defect) =>
+          Effect.sync(() =>
+            world.fail({ invariant: 6, rule: "the drill failed", detail: `${(defect as Error).stack}` })
+          )
+        )
+      )
       for (const process of world.processes) {
         process.signal("SIGKILL")
       }

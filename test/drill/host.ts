@@ -49,9 +49,10 @@ export const createFile = (path: string, text?: string) =>
 
 export const makePino: typeof Logging.makePino = ({ level }) => {
   const { log } = Context.getUnsafe(Fiber.getCurrent()!.context, Host)
-  return pino({ level, base: null, timestamp: false }, {
-    write: (line) => log((JSON.parse(line) as { readonly msg: string }).msg)
-  })
+  return pino(
+    { level, base: null, timestamp: false },
+    { write: (line) => log((JSON.parse(line) as { readonly msg: string }).msg) }
+  )
 }
 
 export const claimInstance = (_flow: string, configured: string | null) =>

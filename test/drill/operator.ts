@@ -42,9 +42,9 @@ const interrupt = Effect.fnUntraced(function*(world: World, process: Process, in
     world.note(`  ${process.name} ${interruption.holds ? "is delayed at" : "sends"} its ${request}; meanwhile:`)
     for (const command of world.running) command.isUndisturbed = command.hasReachedTarget = false
     yield* world.observe
-    const isDraining = process.lines.findLast((line) =>
-      !line.includes(": warning: ")
-    )?.includes("mirroring the remaining records") === true
+    const isDraining =
+      process.lines.findLast((line) => !line.includes(": warning: "))?.includes("mirroring the remaining records") ===
+      true
     if (interruption.holds && isDraining) world.heldDrains.add(process)
     yield* interruption.run(process)
     world.heldDrains.delete(process)

@@ -65,11 +65,10 @@ describe("the embedded cluster", () => {
       const producer = yield* makeTransactionalProducer({ cluster, purpose: "p", transactionalId: "t" })
       yield* passing(producer.begin)
       yield* passing(
-        producer.produce([{ topic: "out", partition: 0, bytes: batch("a") }, {
-          topic: "out",
-          partition: 1,
-          bytes: batch("b")
-        }])
+        producer.produce([
+          { topic: "out", partition: 0, bytes: batch("a") },
+          { topic: "out", partition: 1, bytes: batch("b") }
+        ])
       )
       assert.deepStrictEqual(yield* passing(producer.commit), { kind: "committed" })
       assert.strictEqual(embedded.pendingMarkers().length, 2)
@@ -97,11 +96,14 @@ describe("the embedded cluster", () => {
         while (all.length < 2) all.push(...(yield* poll))
         return all
       }))
-      assert.deepStrictEqual(got.map((a) => a.ranges), [[{ first: 0, last: 1, deliveryCount: 1 }], [{
-        first: 0,
-        last: 1,
-        deliveryCount: 1
-      }]])
+      assert.deepStrictEqual(got.map((a) => a.ranges), [
+        [{ first: 0, last: 1, deliveryCount: 1 }],
+        [{
+          first: 0,
+          last: 1,
+          deliveryCount: 1
+        }]
+      ])
       const results = yield* passing(consumer.acknowledge(got[0]!, [{ first: 0, last: 1, type: "accept" }]))
       assert.deepStrictEqual(results.map((r) => r.outcome), ["done"])
       assert.strictEqual(embedded.sharePartition("g", "in", got[0]!.partition)!.start, 2)

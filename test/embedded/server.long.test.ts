@@ -87,12 +87,15 @@ describe("librdkafka on the embedded cluster", () => {
       await load(given, makeRecords({ topic: "g", count: 40, partitions: 4 }))
       const seen: Array<string> = []
       const join = async (): Promise<Consumer> => {
-        const consumer = new KafkaConsumer({
-          "bootstrap.servers": given.bootstrap,
-          "group.id": "group",
-          "enable.auto.commit": false,
-          "session.timeout.ms": 6000
-        }, { "auto.offset.reset": "earliest" })
+        const consumer = new KafkaConsumer(
+          {
+            "bootstrap.servers": given.bootstrap,
+            "group.id": "group",
+            "enable.auto.commit": false,
+            "session.timeout.ms": 6000
+          },
+          { "auto.offset.reset": "earliest" }
+        )
         await connect(consumer)
         consumer.on("data", (message) => {
           seen.push(`${message.partition}:${message.offset}`)
@@ -143,10 +146,10 @@ describe("the embedded cluster's server", () => {
         0,
         embedded.state.topics.get("a")!.id
       ]])
-      assert.deepStrictEqual([yield* cluster.clusterId, (yield* cluster.features).get("share.version")], [
-        "embedded-cluster-000",
-        2
-      ])
+      assert.deepStrictEqual(
+        [yield* cluster.clusterId, (yield* cluster.features).get("share.version")],
+        ["embedded-cluster-000", 2]
+      )
       assert.strictEqual((yield* cluster.topics(["a"])).get("a")!.partitions.length, 2)
     })))
 

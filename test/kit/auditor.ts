@@ -86,15 +86,18 @@ export const readTopics = async (
   options: ReadOptions = {}
 ): Promise<ReadonlyArray<AuditRecord>> => {
   const { KafkaConsumer } = await import("./rdkafka.ts")
-  const consumer = new KafkaConsumer({
-    "bootstrap.servers": cluster.bootstrap,
-    "group.id": unique("auditor"),
-    "enable.auto.commit": false,
-    ...TO_THE_END,
-    "isolation.level": options.isolation ?? "read_committed",
-    "fetch.message.max.bytes": 10_000_000,
-    ...options.properties
-  }, { "auto.offset.reset": "error" })
+  const consumer = new KafkaConsumer(
+    {
+      "bootstrap.servers": cluster.bootstrap,
+      "group.id": unique("auditor"),
+      "enable.auto.commit": false,
+      ...TO_THE_END,
+      "isolation.level": options.isolation ?? "read_committed",
+      "fetch.message.max.bytes": 10_000_000,
+      ...options.properties
+    },
+    { "auto.offset.reset": "error" }
+  )
   await connect(consumer)
   try {
     const parts: Array<{ topic: string; partition: number }> = []

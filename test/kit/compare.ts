@@ -106,9 +106,8 @@ export const compare = (
     for (let i = copies.length; i < originals.length; i++) lost.push(id)
     for (let i = originals.length; i < copies.length; i++) doubled.push(id)
     for (const copy of copies) {
-      const nearest = originals.map((original) =>
-        differences(original, copy, options)
-      ).toSorted((a, b) => a.length - b.length)[0]
+      const nearest =
+        originals.map((original) => differences(original, copy, options)).toSorted((a, b) => a.length - b.length)[0]
       if (nearest !== undefined && nearest.length > 0) altered.push(`${id} (${nearest.join(", ")})`)
       if (!originals.some((o) => topicOf(o.topic) === copy.topic && o.partition === copy.partition)) misplaced.push(id)
     }

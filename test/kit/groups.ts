@@ -14,14 +14,17 @@ export interface GroupOffset {
 }
 
 const opened = async (cluster: Bootstrap, group: string): Promise<Consumer> => {
-  const consumer = new KafkaConsumer({
-    "bootstrap.servers": cluster.bootstrap,
-    "group.id": group,
-    "enable.auto.commit": false,
-    "enable.partition.eof": true,
-    "isolation.level": "read_committed"
-    // A position that is not there must not look like one at the beginning.
-  }, { "auto.offset.reset": "error" })
+  const consumer = new KafkaConsumer(
+    {
+      "bootstrap.servers": cluster.bootstrap,
+      "group.id": group,
+      "enable.auto.commit": false,
+      "enable.partition.eof": true,
+      "isolation.level": "read_committed"
+      // A position that is not there must not look like one at the beginning.
+    },
+    { "auto.offset.reset": "error" }
+  )
   await connect(consumer)
   return consumer
 }

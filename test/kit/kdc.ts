@@ -22,8 +22,7 @@ export interface Kdc {
 
 const exec = promisify(execFile)
 
-const krb5Conf = (folder: string, port: number): string =>
-  `[libdefaults]
+const krb5Conf = (folder: string, port: number): string => `[libdefaults]
   default_realm = ${REALM}
   dns_lookup_kdc = false
   dns_lookup_realm = false

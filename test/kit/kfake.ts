@@ -15,7 +15,7 @@ export const buildKfake = (): Promise<unknown> =>
     cwd: join(import.meta.dirname, "kfake")
   })
     .catch((cause) => {
-      throw new Error("Could not build kfake. It needs Go 1.26 or later.", { cause })
+      throw new Error("Could not build kfake. It needs Go 1.27 or later.", { cause })
     })
 
 /** Starts one broker, after `buildKfake`. It does not offer the APIs in `without`. */

@@ -2,7 +2,7 @@
  * Random values of any declared message, for one version: what a caller may pass to `encode` (fields with a default
  * sometimes left out), and what `decode` must then return.
  */
-import fc from "fast-check"
+import * as fc from "fast-check"
 import {
   type Field,
   type Fields,

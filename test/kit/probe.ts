@@ -45,7 +45,7 @@ export const aliveBrokers = (port: number, timeoutMs = 2_000): Promise<ReadonlyA
     socket.on("error", () => done([]))
     socket.on("close", () => done([]))
     socket.on("connect", () => socket.write(request()))
-    socket.on("data", (chunk) => {
+    socket.on("data", (chunk: Buffer) => {
       answer = Buffer.concat([answer, chunk])
       if (answer.length >= 4 && answer.length >= 4 + answer.readInt32BE(0)) done(brokerIds(answer))
     })

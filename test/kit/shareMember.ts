@@ -77,12 +77,14 @@ export const acknowledgeAll = (
   type: "accept" | "release" | "reject"
 ) =>
   Effect.map(
-    Effect.forEach(acquired, (a) =>
-      consumer.acknowledge(a, a.ranges.map((r) => ({ first: r.first, last: r.last, type }))), {
-      concurrency: "unbounded"
-    }),
-    (results): ReadonlyArray<AckResult> =>
-      results.flat()
+    Effect.forEach(
+      acquired,
+      (a) => consumer.acknowledge(a, a.ranges.map((r) => ({ first: r.first, last: r.last, type }))),
+      {
+        concurrency: "unbounded"
+      }
+    ),
+    (results): ReadonlyArray<AckResult> => results.flat()
   )
 
 /** `until`, as an Effect. */

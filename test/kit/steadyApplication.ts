@@ -22,14 +22,17 @@ interface Item {
 const PAUSE_MS = 200
 
 const subscribe = async ({ bootstrap }: Bootstrap, { name, protocol = "classic" }: ApplicationSpec, topic: string) => {
-  const consumer = new KafkaConsumer({
-    "bootstrap.servers": bootstrap,
-    "group.id": name,
-    "client.id": name,
-    "group.protocol": protocol,
-    "enable.auto.commit": false,
-    "isolation.level": "read_committed"
-  }, { "auto.offset.reset": "earliest" })
+  const consumer = new KafkaConsumer(
+    {
+      "bootstrap.servers": bootstrap,
+      "group.id": name,
+      "client.id": name,
+      "group.protocol": protocol,
+      "enable.auto.commit": false,
+      "isolation.level": "read_committed"
+    },
+    { "auto.offset.reset": "earliest" }
+  )
   await connect(consumer)
   consumer.setDefaultConsumeTimeout(1)
   return consumer.subscribe([topic])

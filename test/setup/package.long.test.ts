@@ -96,12 +96,12 @@ describe("the npm package", () => {
       writeFileSync(join(bin, "node"), `#!/bin/sh\necho ${version}\n`, { mode: 0o755 })
       return spawnSync(join(inside, "bin/onceover"), { env: { PATH: `${bin}:/usr/bin:/bin` }, encoding: "utf8" })
     }
-    for (const version of ["v8.17.0", "v18.20.8", "v20.20.2", "v22.9.0", "v22.21.1", "v23.7.0"]) {
+    for (const version of ["v8.17.0", "v18.20.8", "v20.20.2", "v22.22.0", "v24.21.0", "v25.9.0"]) {
       const { status, stderr } = start(version)
       assert.strictEqual(status, 1)
-      assert.include(stderr, `Node.js ${version} is too old; install Node.js 22.22`)
+      assert.include(stderr, `Node.js ${version} is too old; install Node.js 26`)
     }
-    for (const version of ["v22.22.0", "v23.11.0", "v24.0.0", "v100.0.0"]) assert.strictEqual(start(version).status, 0)
+    for (const version of ["v26.0.0", "v27.1.0", "v100.0.0"]) assert.strictEqual(start(version).status, 0)
   })
 
   it("has in its program all that a service needs until it meets a cluster", async () => {

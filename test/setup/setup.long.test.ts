@@ -93,10 +93,10 @@ const withProject = (use: (folder: string) => void) => () => {
 }
 
 describe("which Node runs us", () => {
-  for (const version of ["v22.22.0", "v22.23.1", "v23.8.0", "v23.10.0", "v24.21.0", "v26.9.0"]) {
+  for (const version of ["v26.0.0", "v26.15.1"]) {
     it(`${version} does`, () => assert.strictEqual(lib(`node_fits ${version}`).code, 0))
   }
-  for (const version of ["v23.7.0", "v22.21.9", "v20.20.2", "v18.0.0", "v27.0.0", "", "none", "v22"]) {
+  for (const version of ["v25.9.0", "v24.21.0", "v18.0.0", "v27.0.0", "v260.0.0", "", "none", "v26"]) {
     it(`${version || "none"} does not`, () => assert.notStrictEqual(lib(`node_fits "${version}"`).code, 0))
   }
 })
@@ -197,16 +197,16 @@ describe("the setup says in one sentence what to do", () => {
   it(
     "with a Java that is too old",
     withProject((folder) => {
-      const { code, lines } = setup(folder, [], { node, npm, java: java("11.0.2") })
+      const { code, lines } = setup(folder, [], { node, npm, java: java("21.0.2") })
       assert.deepStrictEqual([code, lines.length], [1, 1])
-      assert.match(lines[0] ?? "", /Java 11 is too old for Kafka 4/)
+      assert.match(lines[0] ?? "", /Java 21 is too old: install JDK 25/)
     })
   )
 
   it(
     "without Maven",
     withProject((folder) => {
-      const { code, lines } = setup(folder, [], { node, npm, java: java("17.0.2") })
+      const { code, lines } = setup(folder, [], { node, npm, java: java("25.0.3") })
       assert.deepStrictEqual([code, lines.length], [1, 1])
       assert.match(lines[0] ?? "", /Maven is missing: install it/)
     })
@@ -225,7 +225,7 @@ describe("the setup says in one sentence what to do", () => {
   it(
     "when Maven cannot fetch, and leaves no folder that looks complete",
     withProject((folder) => {
-      const made = { node, npm, java: java("17.0.2"), mvn: "echo '[ERROR] no route'; exit 1" }
+      const made = { node, npm, java: java("25.0.3"), mvn: "echo '[ERROR] no route'; exit 1" }
       const { code, lines } = setup(folder, [], made)
       assert.strictEqual(code, 1)
       assert.match(lines.at(-1) ?? "", /Kafka \S+ could not be fetched through Maven/)

@@ -47,7 +47,7 @@ const produceAt = (world: World, atMs: number, ...codecs: ReadonlyArray<"none" |
 
 const writesRecords = ({ target }: World, { request }: Passing): boolean =>
   (request as { topicData: ReadonlyArray<{ topicId: string }> }).topicData[0]?.topicId ===
-    target.state.topics.get(TARGET_TOPIC)?.id
+  target.state.topics.get(TARGET_TOPIC)?.id
 
 export const foreignWhileIdle = (world: World): void => {
   produceAt(world, 2_000, "none")

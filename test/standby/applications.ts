@@ -59,9 +59,10 @@ export interface ReadRecord {
 export type ReadRecords = ReadonlyArray<ReadonlyArray<ReadRecord>>
 
 const openConsumer = async (settings: object): Promise<Consumer> => {
-  const consumer = new KafkaConsumer({ "isolation.level": "read_committed", ...settings }, {
-    "auto.offset.reset": "earliest"
-  })
+  const consumer = new KafkaConsumer(
+    { "isolation.level": "read_committed", ...settings },
+    { "auto.offset.reset": "earliest" }
+  )
   await connect(consumer)
   consumer.setDefaultConsumeTimeout(1)
   return consumer

@@ -52,11 +52,10 @@ describe("the chart", () => {
     assert.deepStrictEqual([pod.metadata.name, pod.spec.serviceAccountName], [`${NAME}-0`, NAME])
     assert.include(await kubectl("get", "serviceaccount", NAME, "-o", "json"), "eks.amazonaws.com/role-arn")
     assert.include(pod.spec.volumes.map(({ secret }) => secret?.secretName), "mirror.west.example.org")
-    assert.includeMembers([...listMounts(pod)], [
-      "/vault",
-      "/etc/onceover/secrets/mirror.west.example.org",
-      "/etc/onceover"
-    ])
+    assert.includeMembers(
+      [...listMounts(pod)],
+      ["/vault", "/etc/onceover/secrets/mirror.west.example.org", "/etc/onceover"]
+    )
     assert.strictEqual(
       await kubectl("get", "configmap", NAME, "-o", "jsonpath={.data.keep\\.mjs}"),
       "// Helm must leave {{ this }} alone.\nexport const transform = (record) => record\n"

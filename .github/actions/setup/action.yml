@@ -11,13 +11,13 @@ runs:
   steps:
     - uses: actions/setup-node@v5
       with:
-        node-version: 24
+        node-version: 26
         cache: npm
     - uses: actions/setup-java@v5
       id: java
       with:
         distribution: temurin
-        java-version: 21
+        java-version: 25
     # The brokers' class archive fits only the JDK that wrote it.
     - uses: actions/cache@v5
       with:

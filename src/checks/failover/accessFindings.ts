@@ -67,9 +67,7 @@ const findUnnamed = ({ flow }: AccessSnapshot, principals: ReadonlySet<string>):
 const plans = new WeakMap<AclFacts, AclPlan>()
 
 const getPlan = (facts: AclFacts): AclPlan => {
-  const plan = plans.get(facts) ?? planAcls(facts)
-  plans.set(facts, plan)
-  return plan
+  return plans.getOrInsertComputed(facts, () => planAcls(facts))
 }
 
 /** Whether the next sync, at the latest that of a planned `promote`, carries out the plan. */
@@ -153,7 +151,5 @@ const assessed = new WeakMap<AccessSnapshot, ReadonlyArray<Finding>>()
 
 export const assessAccess = (snapshot: AccessSnapshot | null): ReadonlyArray<Finding> => {
   if (snapshot === null) return []
-  const findings = assessed.get(snapshot) ?? listAccessFindings(snapshot)
-  assessed.set(snapshot, findings)
-  return findings
+  return assessed.getOrInsertComputed(snapshot, () => listAccessFindings(snapshot))
 }

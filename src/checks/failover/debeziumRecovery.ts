@@ -87,10 +87,13 @@ const judgeTopics = Effect.fnUntraced(function*(cluster: Cluster, topics: Readon
   const verdicts = new Map<string, boolean | "unread" | "denied">()
   if (topics.size === 0) return verdicts
   const logs = toTopicLogs(topics)
-  const { ends, starts } = yield* Effect.all({
-    starts: listInTime(listReachableStartOffsets(cluster, logs.map((log) => ({ ...log, partitions: 1 })))),
-    ends: listInTime(listReachableHighWatermarks(cluster, logs))
-  }, { concurrency: 2 })
+  const { ends, starts } = yield* Effect.all(
+    {
+      starts: listInTime(listReachableStartOffsets(cluster, logs.map((log) => ({ ...log, partitions: 1 })))),
+      ends: listInTime(listReachableHighWatermarks(cluster, logs))
+    },
+    { concurrency: 2 }
+  )
   const ranges: Array<LedRange> = []
   for (const { id: topicId, name: topic, partitions } of topics.values()) {
     const from = starts.get(partitionName(topic, 0))
@@ -124,8 +127,7 @@ const remembered = new WeakMap<Cluster, Map<string, KnownTopic>>()
 
 /** Returns the histories among these topics, and the names of the topics that could not or may not be read. */
 export const findHistoryTopics = Effect.fnUntraced(function*(cluster: Cluster, names: ReadonlyArray<string>) {
-  const known = remembered.get(cluster) ?? new Map<string, KnownTopic>()
-  remembered.set(cluster, known)
+  const known = remembered.getOrInsertComputed(cluster, () => new Map<string, KnownTopic>())
   const topics = yield* findTopics(cluster, names)
   const listDenied = () => [...topics.keys()].filter((name) => known.get(name)?.verdict === "denied")
   // A mirror may have been granted only WRITE on its target topics, and must not be denied again at every check.

@@ -210,7 +210,7 @@ const findRereads: OffsetRule = ({ flow }, group, offsets) => {
 /** A group keeps its offsets on the old primary, and after a forced failover those are later than the last synced ones. */
 const mayPrecedeFailover = (records: ControlRecords, { partition, targetCurrent, topic }: AssessedOffset): boolean =>
   (targetCurrent ?? Infinity) <=
-    (readHistory(records).topic(topic).direction?.partitions[partition]?.targetOffset ?? -1)
+  (readHistory(records).topic(topic).direction?.partitions[partition]?.targetOffset ?? -1)
 
 const findAhead: OffsetRule = ({ file, flow, records: stored }, group, offsets) => {
   const skipping = offsets.filter(({ ahead }) => ahead?.writer === "unknown")

@@ -34,9 +34,10 @@ const findStuck: OriginRule = ({ target }, { group, obstacle, offsets }) => {
   if (reason === null) return []
   const copies = listCopies(obstacle === null ? unknown : offsets)
   const message = `group ${group} cannot be moved from ${copies} to the original on "${target}": ${reason}`
-  const remedies = [{ text: "Fix that, or set its offsets yourself" }, {
-    text: "If it is not to move, add it to groups.exclude"
-  }]
+  const remedies = [
+    { text: "Fix that, or set its offsets yourself" },
+    { text: "If it is not to move, add it to groups.exclude" }
+  ]
   return [makeFinding("group-not-movable", aboutGroup(group), message, { remedies })]
 }
 

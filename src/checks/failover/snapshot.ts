@@ -133,25 +133,29 @@ export const readSnapshot = Effect.fnUntraced(function*(reader: FlowReader, scop
   )
   const topics = listUsedTopics(listed).filter(isComparable)
   const context: SnapshotContext = { ...reader, flow: listed.flow, records: listed.records, topics }
-  const parts = yield* Effect.all({
-    configs: observeFrom(clusters, (both) => readConfigs(context, both)),
-    compacted: observeFrom(
-      clusters,
-      (both) => readCompactedTopics({ ...reader, clusters: both }, context.records, scope.areKeysCompared ? [] : topics)
-    ),
-    stranded: observeFrom(
-      clusters,
-      ({ source }) => readStrandedTails(source, listed.promoted.filter(isComparable), context.records)
-    ),
-    unrecoverable: scope.isOpening
-      ? Effect.succeed(toUnknown("no client moves"))
-      : observe(readUnrecoverable(reader.target, reader.flow, listed.pending, listed.promoted)),
-    access: scope.isOpening ? Effect.succeed(null) : readAccess(reader, context, listReadingGroups(groups)),
-    internalTopics: scope.isOpening || listed.records.size === 0
-      ? Effect.succeed(null)
-      : observe(readUnsafeConfigs(reader.targetAdmin, reader.flow)),
-    unequal: readUnequal(reader, listed)
-  }, { concurrency: "unbounded" })
+  const parts = yield* Effect.all(
+    {
+      configs: observeFrom(clusters, (both) => readConfigs(context, both)),
+      compacted: observeFrom(
+        clusters,
+        (both) =>
+          readCompactedTopics({ ...reader, clusters: both }, context.records, scope.areKeysCompared ? [] : topics)
+      ),
+      stranded: observeFrom(
+        clusters,
+        ({ source }) => readStrandedTails(source, listed.promoted.filter(isComparable), context.records)
+      ),
+      unrecoverable: scope.isOpening
+        ? Effect.succeed(toUnknown("no client moves"))
+        : observe(readUnrecoverable(reader.target, reader.flow, listed.pending, listed.promoted)),
+      access: scope.isOpening ? Effect.succeed(null) : readAccess(reader, context, listReadingGroups(groups)),
+      internalTopics: scope.isOpening || listed.records.size === 0
+        ? Effect.succeed(null)
+        : observe(readUnsafeConfigs(reader.targetAdmin, reader.flow)),
+      unequal: readUnequal(reader, listed)
+    },
+    { concurrency: "unbounded" }
+  )
   const denials = scope.isOpening
     ? toKnown(null)
     : yield* observeFrom(

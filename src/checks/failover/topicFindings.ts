@@ -31,10 +31,10 @@ const adviseOnMissing = (
     if (!isStored || offsetModeOf(flow).resumesFromTarget || isRefilled(flow, topic)) {
       return [{ text: "To mirror it", command }]
     }
-    return inOrder({ text: "To mirror it again", command: makeFullReplay(file, flow.name, source) }, {
-      text: NEXT_STEP,
-      command
-    })
+    return inOrder(
+      { text: "To mirror it again", command: makeFullReplay(file, flow.name, source) },
+      { text: NEXT_STEP, command }
+    )
   }
   const run = { text: `Run the flow, which creates it${isStored ? " again" : ""}, and fix what its status reports` }
   return isStored && canRefill(flow, topic) && !isRefilled(flow, topic)

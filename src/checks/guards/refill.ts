@@ -104,8 +104,9 @@ export const reportWaiting = ({ reason, topic: { source, target } }: Refills["wa
     aboutTopic(source),
     `target topic ${target} was deleted and recreated, and gets no records until the flow can refill it: ${reason}`,
     {
-      remedies: [{ text: "Fix that cause. The flow keeps trying" }, {
-        text: "To mirror only the new records, set on.target.recreated: continue"
-      }]
+      remedies: [
+        { text: "Fix that cause. The flow keeps trying" },
+        { text: "To mirror only the new records, set on.target.recreated: continue" }
+      ]
     }
   )

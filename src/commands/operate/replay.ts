@@ -52,7 +52,7 @@ const planEqualReplay = Effect.fnUntraced(
     // The flow cannot restore records that the target has deleted since it was refilled.
     const hasDeletedAgain = partitionIndexes(mirrored.partitions).some((partition) =>
       (targetStarts.get(partitionName(mirrored.target, partition)) ?? 0) >
-        (starts.get(partitionName(mirrored.source, partition)) ?? 0)
+      (starts.get(partitionName(mirrored.source, partition)) ?? 0)
     )
     if (!isWhole || !wasDeleted || hasDeletedAgain) {
       return yield* refuse(

@@ -44,11 +44,14 @@ export const listWritingPrincipals = (acls: AclIndex, topic: string): ReadonlyAr
 /** Returns the producers by topic, without the mirrors, which have written to it if it was a standby. */
 export const readProducers = Effect.fnUntraced(
   function*(config: ResolvedConfig, source: Cluster, topics: ReadonlyArray<TopicLogs>) {
-    const { acls, ids, timestamps } = yield* Effect.all({
-      acls: orNull(fetchAcls(source)),
-      ids: orNull(readTransactionalIds(source, topics)),
-      timestamps: orNull(readNewestTimestamps(source, topics))
-    }, { concurrency: "unbounded" })
+    const { acls, ids, timestamps } = yield* Effect.all(
+      {
+        acls: orNull(fetchAcls(source)),
+        ids: orNull(readTransactionalIds(source, topics)),
+        timestamps: orNull(readNewestTimestamps(source, topics))
+      },
+      { concurrency: "unbounded" }
+    )
     const index = acls === null ? null : new AclIndex(acls)
     const mirrors = listGrantedMirrors(config, acls ?? [])
     return (topic: string): TopicProducers => {

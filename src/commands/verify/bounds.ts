@@ -169,9 +169,11 @@ const makeLagCounter = Effect.fnUntraced(function*(request: BoundsRequest, ends:
   return (found: ProgressMap | null): number =>
     found === null ?
       0 :
-      sum(logs.map(({ first, name, ...log }) =>
-        accountFor({ ...log, position: Math.max(first, found.get(name)?.position ?? 0) }).lag
-      ))
+      sum(
+        logs.map(({ first, name, ...log }) =>
+          accountFor({ ...log, position: Math.max(first, found.get(name)?.position ?? 0) }).lag
+        )
+      )
 })
 
 /** Must run before the target's end offsets are read, so that every record that the ledger lists as mirrored is below them. */

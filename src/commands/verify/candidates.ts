@@ -36,15 +36,19 @@ const hashExpected = Effect.fnUntraced(function*(
 ) {
   const hasher = new RecordHasher(target.hashing)
   for (const source of sources) {
-    yield* readExpected(comparison.source, { ...source, ...boundsOf(source, selection) }, {
-      keep: (topic, record, loopedBack) => {
-        const optional = isOptional(source, record.offset)
-        if (topic !== target.topic || selection === (optional ? "required" : "optional")) return
-        // This record came from the target, where `hashActual` skips it as another writer's. So it is skipped here too.
-        if (loopedBack && typeof otherWriters === "function") return
-        onHashed(record, hasher.hash(record), source.topic, loopedBack || optional)
+    yield* readExpected(
+      comparison.source,
+      { ...source, ...boundsOf(source, selection) },
+      {
+        keep: (topic, record, loopedBack) => {
+          const optional = isOptional(source, record.offset)
+          if (topic !== target.topic || selection === (optional ? "required" : "optional")) return
+          // This record came from the target, where `hashActual` skips it as another writer's. So it is skipped here too.
+          if (loopedBack && typeof otherWriters === "function") return
+          onHashed(record, hasher.hash(record), source.topic, loopedBack || optional)
+        }
       }
-    })
+    )
   }
 })
 

@@ -22,15 +22,19 @@ const countUnexcused = Effect.fnUntraced(
       const { lost } = (yield* comparison.starts.judge(toMeasuredPair(source, target, { onlyOnSource }))).onlyOnSource
       const [from, to] = [lost[0]?.first ?? 0, endOf(lost)]
       comparison.onMore(to - from)
-      yield* readExpected(comparison.source, { ...source, from, to }, {
-        keep: (targetTopic, { offset }, loopedBack) => {
-          if (targetTopic !== target.topic || loopedBack || isOptional(source, offset) || !contains(lost, offset)) {
-            return
+      yield* readExpected(
+        comparison.source,
+        { ...source, from, to },
+        {
+          keep: (targetTopic, { offset }, loopedBack) => {
+            if (targetTopic !== target.topic || loopedBack || isOptional(source, offset) || !contains(lost, offset)) {
+              return
+            }
+            if (++found.count > LISTED) return
+            found.listed.push({ kind: "lost", sourceOffset: offset, targetOffset: null, parts: [] })
           }
-          if (++found.count > LISTED) return
-          found.listed.push({ kind: "lost", sourceOffset: offset, targetOffset: null, parts: [] })
         }
-      })
+      )
     }
   }
 )

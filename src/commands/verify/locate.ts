@@ -44,16 +44,17 @@ type Scan = (
   wantsMore: () => boolean
 ) => Effect.Effect<void, WireError>
 
-const makeScan = (
-  reading: RangeReadOptions,
-  range: PartitionRange,
-  hashAll: (records: ReadonlyArray<Rec>, onHash: OnHash) => void | Promise<void>
-): Scan =>
-({ from, to }, onHash, wantsMore) =>
-  readRange({ ...reading, onProgress: () => {} }, { ...range, from, to }, (records) => {
-    const done = hashAll(records, onHash)
-    return done instanceof Promise ? done.then(wantsMore) : wantsMore()
-  })
+const makeScan =
+  (
+    reading: RangeReadOptions,
+    range: PartitionRange,
+    hashAll: (records: ReadonlyArray<Rec>, onHash: OnHash) => void | Promise<void>
+  ): Scan =>
+  ({ from, to }, onHash, wantsMore) =>
+    readRange({ ...reading, onProgress: () => {} }, { ...range, from, to }, (records) => {
+      const done = hashAll(records, onHash)
+      return done instanceof Promise ? done.then(wantsMore) : wantsMore()
+    })
 
 interface Search {
   readonly comparison: Comparison

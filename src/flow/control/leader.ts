@@ -306,14 +306,19 @@ class Member implements Election {
       this.#checkLease()
       this.#mustRejoin = this.#mustResign
       this.#sentMetadata = this.#exchange?.metadata ?? EMPTY
-      const response = yield* cluster.request(this.#to, joinGroup, {
-        groupId: this.#groupId,
-        sessionTimeoutMs: this.#sessionMs,
-        rebalanceTimeoutMs: this.#sessionMs,
-        memberId: this.#memberId,
-        protocolType: PROTOCOL_TYPE,
-        protocols: [{ name: PROTOCOL, metadata: this.#sentMetadata }]
-      }, { purpose: this.#purpose, timeoutMs: this.#sessionMs + JOIN_SLACK_MS })
+      const response = yield* cluster.request(
+        this.#to,
+        joinGroup,
+        {
+          groupId: this.#groupId,
+          sessionTimeoutMs: this.#sessionMs,
+          rebalanceTimeoutMs: this.#sessionMs,
+          memberId: this.#memberId,
+          protocolType: PROTOCOL_TYPE,
+          protocols: [{ name: PROTOCOL, metadata: this.#sentMetadata }]
+        },
+        { purpose: this.#purpose, timeoutMs: this.#sessionMs + JOIN_SLACK_MS }
+      )
       if (response.errorCode === MEMBER_ID_REQUIRED) {
         this.#memberId = response.memberId
         return "join"
@@ -336,14 +341,19 @@ class Member implements Election {
       const exchange = this.#exchange
       const assignment = leads && exchange !== null ? exchange.combine(members.map(({ metadata }) => metadata)) : EMPTY
       const sentAt = yield* nowMs
-      const response = yield* this.#options.cluster.request(this.#to, syncGroup, {
-        groupId: this.#groupId,
-        generationId: this.#generation,
-        memberId: this.#memberId,
-        protocolType: PROTOCOL_TYPE,
-        protocolName: PROTOCOL,
-        assignments: leads ? members.map(({ memberId }) => ({ memberId, assignment })) : []
-      }, { purpose: this.#purpose, timeoutMs: this.#sessionMs + JOIN_SLACK_MS })
+      const response = yield* this.#options.cluster.request(
+        this.#to,
+        syncGroup,
+        {
+          groupId: this.#groupId,
+          generationId: this.#generation,
+          memberId: this.#memberId,
+          protocolType: PROTOCOL_TYPE,
+          protocolName: PROTOCOL,
+          assignments: leads ? members.map(({ memberId }) => ({ memberId, assignment })) : []
+        },
+        { purpose: this.#purpose, timeoutMs: this.#sessionMs + JOIN_SLACK_MS }
+      )
       if (response.errorCode !== NONE) return yield* this.#onErrorCode("SyncGroup", response.errorCode)
       this.#electionFailed = false
       this.#warnings.clear("election")
@@ -361,11 +371,12 @@ class Member implements Election {
   get #heartbeat(): Effect.Effect<NextStep, WireError> {
     return Effect.gen({ self: this }, function*() {
       const sentAt = yield* nowMs
-      const response = yield* this.#options.cluster.request(this.#to, heartbeat, {
-        groupId: this.#groupId,
-        generationId: this.#generation,
-        memberId: this.#memberId
-      }, { purpose: this.#purpose, timeoutMs: this.#sessionMs })
+      const response = yield* this.#options.cluster.request(
+        this.#to,
+        heartbeat,
+        { groupId: this.#groupId, generationId: this.#generation, memberId: this.#memberId },
+        { purpose: this.#purpose, timeoutMs: this.#sessionMs }
+      )
       if (response.errorCode !== NONE) return yield* this.#onErrorCode("Heartbeat", response.errorCode)
       this.#checkLease()
       this.#renewLease(sentAt, yield* nowMs)

@@ -144,8 +144,7 @@ export class EventLog {
   readonly #bursts = new Map<string, { readonly sinceMs: number; readonly events: Array<EventLine> }>()
 
   add(event: EventLine, nowMs: number, log: Log): void {
-    const burst = this.#bursts.get(event.kind) ?? { sinceMs: nowMs, events: [] }
-    this.#bursts.set(event.kind, burst)
+    const burst = this.#bursts.getOrInsertComputed(event.kind, () => ({ sinceMs: nowMs, events: [] }))
     log(burst.events.push(event) <= MAX_LINES ? event.level : "debug", event.message)
   }
 

@@ -102,8 +102,7 @@ export const measureReadableBytes = Effect.fnUntraced(function*(
 ): Effect.fn.Return<number | null, WireError> {
   const { start, topicId } = log
   if (start === 0) return onDisk
-  const kept = measuredByClient.get(cluster) ?? new Map<string, Measured>()
-  measuredByClient.set(cluster, kept)
+  const kept = measuredByClient.getOrInsertComputed(cluster, () => new Map<string, Measured>())
   const earlier = kept.get(partitionNameOf(log))
   if (earlier?.topicId === topicId && earlier.start === start && earlier.onDisk <= onDisk) {
     return earlier.readable === null ? null : earlier.readable + onDisk - earlier.onDisk

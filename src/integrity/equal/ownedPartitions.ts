@@ -120,9 +120,11 @@ export const listCompacted = (cluster: Cluster, topics: ReadonlyArray<string>) =
   Effect.map(
     describeTopicConfigs(cluster, [...new Set(topics)], ["cleanup.policy"]),
     (found) =>
-      new Set([...found].flatMap(([topic, configs]) =>
-        configs.ok && valuesOf(configs.settings).get("cleanup.policy")?.includes("compact") === true ? [topic] : []
-      ))
+      new Set(
+        [...found].flatMap(([topic, configs]) =>
+          configs.ok && valuesOf(configs.settings).get("cleanup.policy")?.includes("compact") === true ? [topic] : []
+        )
+      )
   )
 
 /** The first source offset that the target still needs. */

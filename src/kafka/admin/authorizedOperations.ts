@@ -40,10 +40,12 @@ export const readGroupOperations = (
 export const mayDescribeCluster = (cluster: Cluster): Effect.Effect<boolean, WireError> => {
   const request = { includeClusterAuthorizedOperations: true }
   // Before Kafka 2.8, Metadata reports the operations.
-  const fromMetadata = cluster.request({ kind: "any" }, metadata, { ...request, topics: [] }, {
-    minVersion: 8,
-    maxVersion: 10
-  })
+  const fromMetadata = cluster.request(
+    { kind: "any" },
+    metadata,
+    { ...request, topics: [] },
+    { minVersion: 8, maxVersion: 10 }
+  )
   return cluster.retrying(cluster.request({ kind: "any" }, describeCluster, request)).pipe(
     Effect.catchTag("UnsupportedError", () => cluster.retrying(fromMetadata)),
     Effect.map(({ clusterAuthorizedOperations }) => allows(clusterAuthorizedOperations, DESCRIBE)),
@@ -68,11 +70,12 @@ export const readTopicOperations = (
   { includesMissing = false } = {}
 ): Effect.Effect<ReadonlyArray<{ readonly name: string; readonly operations: number | null }>, WireError> => {
   if (names.length === 0) return Effect.succeed([])
-  const describe = cluster.request({ kind: "any" }, metadata, {
-    topics: names.map((name) => ({ name })),
-    allowAutoTopicCreation: false,
-    includeTopicAuthorizedOperations: true
-  }, { minVersion: 8 })
+  const describe = cluster.request(
+    { kind: "any" },
+    metadata,
+    { topics: names.map((name) => ({ name })), allowAutoTopicCreation: false, includeTopicAuthorizedOperations: true },
+    { minVersion: 8 }
+  )
   return cluster.retrying(describe).pipe(
     Effect.map((response) =>
       response.topics.flatMap(({ errorCode, name, topicAuthorizedOperations }) =>

@@ -142,18 +142,28 @@ const submit = Effect.fnUntraced(function*<R extends TopicResponse>(
 type CreateOutcome = TopicOutcome<ResponseOf<typeof createTopicsApi>["topics"][number]>
 
 const requestCreate = (cluster: Cluster, topics: ReadonlyArray<TopicSpec>, replicas: number, validateOnly: boolean) =>
-  submit(cluster, "CreateTopics", topics, (chunk) =>
-    cluster.request(CONTROLLER, createTopicsApi, {
-      topics: chunk.map(({ configs = [], name, partitions }) => ({
-        name,
-        numPartitions: partitions,
-        replicationFactor: replicas,
-        assignments: [],
-        configs
-      })),
-      timeoutMs: TIMEOUT_MS,
-      validateOnly
-    }, { timeoutMs: 2 * TIMEOUT_MS }).pipe(Effect.map((response) => response.topics)))
+  submit(
+    cluster,
+    "CreateTopics",
+    topics,
+    (chunk) =>
+      cluster.request(
+        CONTROLLER,
+        createTopicsApi,
+        {
+          topics: chunk.map(({ configs = [], name, partitions }) => ({
+            name,
+            numPartitions: partitions,
+            replicationFactor: replicas,
+            assignments: [],
+            configs
+          })),
+          timeoutMs: TIMEOUT_MS,
+          validateOnly
+        },
+        { timeoutMs: 2 * TIMEOUT_MS }
+      ).pipe(Effect.map((response) => response.topics))
+  )
 
 /**
  * The configs that a topic without overrides has, read by validating the creation of topics that do not exist.
@@ -341,12 +351,22 @@ export const findUncreatableTopics = (
   Effect.map(createTopics(cluster, topics, { replicas, validateOnly: true }), errorsOf)
 
 const requestPartitions = (cluster: Cluster, topics: ReadonlyArray<TopicSpec>, validateOnly = false) =>
-  submit(cluster, "CreatePartitions", topics, (chunk) =>
-    cluster.request(CONTROLLER, createPartitions, {
-      topics: chunk.map(({ name, partitions }) => ({ name, count: partitions, assignments: null })),
-      timeoutMs: TIMEOUT_MS,
-      validateOnly
-    }, { timeoutMs: 2 * TIMEOUT_MS }).pipe(Effect.map((response) => response.results)))
+  submit(
+    cluster,
+    "CreatePartitions",
+    topics,
+    (chunk) =>
+      cluster.request(
+        CONTROLLER,
+        createPartitions,
+        {
+          topics: chunk.map(({ name, partitions }) => ({ name, count: partitions, assignments: null })),
+          timeoutMs: TIMEOUT_MS,
+          validateOnly
+        },
+        { timeoutMs: 2 * TIMEOUT_MS }
+      ).pipe(Effect.map((response) => response.results))
+  )
 
 /** The topics that could not grow to these partition counts, each with the broker's error. Changes nothing. */
 export const validatePartitions = (cluster: Cluster, topics: ReadonlyArray<TopicSpec>) =>

@@ -34,9 +34,12 @@ export const readEpochEnds = Effect.fnUntraced(function*(
       topic,
       partitions: numbers.map((n) => ({ partition: n, leaderEpoch: epochs.get(partitionName(topic, n)) ?? -1 }))
     }))
-    const request = cluster.request(leader, offsetForLeaderEpoch, { replicaId: -1, topics }, {
-      minVersion: TOPIC_ACL_VERSION
-    })
+    const request = cluster.request(
+      leader,
+      offsetForLeaderEpoch,
+      { replicaId: -1, topics },
+      { minVersion: TOPIC_ACL_VERSION }
+    )
     return Effect.map(request, (response) => ({
       topics: response.topics.map(({ partitions, topic }) => ({
         name: topic,

@@ -192,10 +192,12 @@ const fetchBatch = Effect.fnUntraced(function*(
   const results: ReadonlyArray<readonly [string, Positions | BrokerError]> = kind === "share"
     ? (yield* cluster.request(to, describeShareGroupOffsets, { groups })).groups
       .map((group) => [group.groupId, parseShareOffsets(group.groupId, group)])
-    : (yield* cluster.request(to, offsetFetch, { groups, requireStable }, {
-      maxVersion: LAST_NAMED_VERSION,
-      minVersion: BATCHED_VERSION
-    })).groups.map((group) => [group.groupId, parseConsumerOffsets(group.groupId, group)])
+    : (yield* cluster.request(
+      to,
+      offsetFetch,
+      { groups, requireStable },
+      { maxVersion: LAST_NAMED_VERSION, minVersion: BATCHED_VERSION }
+    )).groups.map((group) => [group.groupId, parseConsumerOffsets(group.groupId, group)])
   return new Map(results.flatMap(([id, found]) => found instanceof BrokerError ? [] : [[id, found] as const]))
 })
 

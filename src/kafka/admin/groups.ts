@@ -104,18 +104,23 @@ const byTopic = (offsets: ReadonlyArray<GroupPosition>): ReadonlyMap<string, Rea
  */
 const alterConsumerOffsets = Effect.fnUntraced(
   function*(cluster: Cluster, groupId: string, offsets: ReadonlyArray<GroupPosition>) {
-    const response = yield* cluster.request({ kind: "group", key: groupId }, offsetCommit, {
-      groupId,
-      memberId: "",
-      topics: [...byTopic(offsets)].map(([name, partitions]) => ({
-        name,
-        partitions: partitions.map((position) => ({
-          partitionIndex: position.partition,
-          committedOffset: position.offset,
-          committedMetadata: position.metadata
+    const response = yield* cluster.request(
+      { kind: "group", key: groupId },
+      offsetCommit,
+      {
+        groupId,
+        memberId: "",
+        topics: [...byTopic(offsets)].map(([name, partitions]) => ({
+          name,
+          partitions: partitions.map((position) => ({
+            partitionIndex: position.partition,
+            committedOffset: position.offset,
+            committedMetadata: position.metadata
+          }))
         }))
-      }))
-    }, { maxVersion: LAST_NAMED_VERSION, purpose: commitPurposeOf(groupId) })
+      },
+      { maxVersion: LAST_NAMED_VERSION, purpose: commitPurposeOf(groupId) }
+    )
     const results = new Map<string, BrokerError | null>()
     for (const topic of response.topics) {
       for (const { errorCode, partitionIndex } of topic.partitions) {
@@ -133,13 +138,18 @@ const alterConsumerOffsets = Effect.fnUntraced(
 
 const alterShareOffsets = Effect.fnUntraced(
   function*(cluster: Cluster, groupId: string, offsets: ReadonlyArray<GroupPosition>) {
-    const response = yield* cluster.request({ kind: "group", key: groupId }, alterShareGroupOffsets, {
-      groupId,
-      topics: [...byTopic(offsets)].map(([topicName, partitions]) => ({
-        topicName,
-        partitions: partitions.map(({ offset, partition }) => ({ partitionIndex: partition, startOffset: offset }))
-      }))
-    }, { purpose: commitPurposeOf(groupId) })
+    const response = yield* cluster.request(
+      { kind: "group", key: groupId },
+      alterShareGroupOffsets,
+      {
+        groupId,
+        topics: [...byTopic(offsets)].map(([topicName, partitions]) => ({
+          topicName,
+          partitions: partitions.map(({ offset, partition }) => ({ partitionIndex: partition, startOffset: offset }))
+        }))
+      },
+      { purpose: commitPurposeOf(groupId) }
+    )
     const toError = ({ errorCode, errorMessage }: Pick<typeof response, "errorCode" | "errorMessage">) =>
       errorCode === NONE
         ? null

@@ -188,10 +188,12 @@ export const internalTopic = <E>(options: InternalTopicOptions<E>): InternalTopi
 
   const deleteBelow = (offset: number) =>
     run(Effect.gen(function*() {
-      const response = yield* cluster.request(yield* leader, deleteRecords, {
-        topics: [{ name, partitions: [{ partitionIndex: partition, offset }] }],
-        timeoutMs: TIMEOUT_MS
-      }, { ...control, timeoutMs: 2 * TIMEOUT_MS })
+      const response = yield* cluster.request(
+        yield* leader,
+        deleteRecords,
+        { topics: [{ name, partitions: [{ partitionIndex: partition, offset }] }], timeoutMs: TIMEOUT_MS },
+        { ...control, timeoutMs: 2 * TIMEOUT_MS }
+      )
       const code = response.topics[0]?.partitions[0]?.errorCode ?? NONE
       // Out of range: another process has already deleted more.
       if (code !== NONE && code !== OFFSET_OUT_OF_RANGE) return yield* Effect.fail(failure("DeleteRecords", code))

@@ -43,9 +43,11 @@ export const sendToLeaders = <R extends PartitionErrorCode>(
       const find = (n: number) => findPartition(metadata.get(topic), n)
       for (const [id, led] of Map.groupBy(numbers, (n) => find(n)?.leader ?? -1)) {
         if (id >= 0) byLeader.set(id, (byLeader.get(id) ?? new Map<string, ReadonlyArray<number>>()).set(topic, led))
-        else {for (const n of led) {
+        else {
+          for (const n of led) {
             reject("Metadata", partitionName(topic, n), find(n) ? LEADER_NOT_AVAILABLE : UNKNOWN_TOPIC_OR_PARTITION)
-          }}
+          }
+        }
       }
     }
     return Effect.forEach(byLeader, ([id, led]) =>

@@ -35,9 +35,12 @@ export const describeNamedShareOffsets = (
   topics: ReadonlyArray<TopicLogs>
 ): Effect.Effect<ResponseOf<typeof describeShareGroupOffsets>, WireError> => {
   const send = (purpose: string, asked: ReadonlyArray<NamedPartitions>) =>
-    cluster.request({ kind: "group", key: groupId }, describeShareGroupOffsets, {
-      groups: [{ groupId, topics: asked }]
-    }, { purpose })
+    cluster.request(
+      { kind: "group", key: groupId },
+      describeShareGroupOffsets,
+      { groups: [{ groupId, topics: asked }] },
+      { purpose }
+    )
   const first = send(
     FIRST_CONNECTION,
     topics.map((topic) => ({ topicName: topic.source, partitions: listRequested(topic) }))

@@ -13,11 +13,12 @@ const FILTER_FROM = 12
 const nameOf = (/** @type {Partition} */ p) => `${p.topic}-${p.partition}`
 const byName = (/** @type {Partition} */ a, /** @type {Partition} */ b) =>
   a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1
-const number = (/** @type {(p: Partition) => number | null} */ of) =>
-(
-  /** @type {Partition} */ a,
-  /** @type {Partition} */ b
-) => (of(a) ?? -1) - (of(b) ?? -1)
+const number =
+  (/** @type {(p: Partition) => number | null} */ of) =>
+  (
+    /** @type {Partition} */ a,
+    /** @type {Partition} */ b
+  ) => (of(a) ?? -1) - (of(b) ?? -1)
 
 /** In an outage, the last known lag counts, whichever process has the partition. @param {Partition} p */
 const isStuck = (p) => p.state === "blocked" && p.lastKnownLag === undefined

@@ -240,7 +240,8 @@ const reencodeWith = async (
       count = appendParts(group.parts, n, mayJoin, getBatch(decoded, rules.targetTopic), decoded, decoder.scratch)
       // After one failure, trying again at every batch would cost more than it could save.
       mayJoin = count > 1
-    } else {await decodePart(
+    } else {
+      await decodePart(
         part,
         cursor.within(part.baseOffset, lastOffsetOf(part)),
         delivery,
@@ -249,7 +250,8 @@ const reencodeWith = async (
         failures,
         decoder,
         relabel
-      )}
+      )
+    }
     const turn = yieldIfDue(count * part.view.sizeInBytes)
     if (turn !== undefined) await turn
     if (decoded.stoppedAt !== null) break

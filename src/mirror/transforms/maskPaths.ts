@@ -46,8 +46,7 @@ export const buildPathTree = (paths: ReadonlyArray<FieldPath>): PathNode => {
   for (const path of paths) {
     let node = root
     for (const name of path.names) {
-      const child = node.children.get(name) ?? makeNode()
-      node.children.set(name, child)
+      const child = node.children.getOrInsertComputed(name, makeNode)
       node.initials |= toBit(Buffer.from(name)[0] ?? 0)
       node.passing.push(path)
       node = child

@@ -129,7 +129,7 @@ export class DeadLetterWatch {
       const ends = (yield* listReachableLastStableOffsets(this.#target, logs)).found
       const grown = found.partitions.filter(({ partition }) =>
         (ends.get(partitionName(topic, partition)) ?? 0) >
-          (this.#positions.get(partitionName(found.id, partition)) ?? 0)
+        (this.#positions.get(partitionName(found.id, partition)) ?? 0)
       )
       if (grown.length === 0) return
       const starts = (yield* listReachableStartOffsets(this.#target, logs)).found

@@ -214,8 +214,7 @@ const updateLag = Effect.fnUntraced(function*(
   // Skip topics that were removed during the requests, or their lag gauge would never be cleared.
   const now = new Map(parts.topics().map(({ source, sourceId }) => [source, sourceId]))
   for (const topic of topics.filter(({ source, sourceId }) => now.get(source) === sourceId)) {
-    const checked = checkedPositions.get(topic.source) ?? []
-    checkedPositions.set(topic.source, checked)
+    const checked = checkedPositions.getOrInsert(topic.source, [])
     for (const at of listPolled(topic)) {
       const name = partitionNameOf(at)
       const end = ends.stable.get(name)

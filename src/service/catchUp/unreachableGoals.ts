@@ -83,8 +83,7 @@ export class TruncatedGoals {
           this.#since.delete(name)
           continue
         }
-        const since = this.#since.get(name) ?? now
-        this.#since.set(name, since)
+        const since = this.#since.getOrInsert(name, now)
         if (now - since < ABANDON_AFTER_MS) continue
         // ListOffsets goes by topic name. If the topic was recreated, the next topic refresh handles it.
         if ((yield* hasSameTopicId(this.#cluster, { topic: topicIn(name), topicId: known.topicId })) !== true) continue

@@ -21,8 +21,7 @@ const centresByFlows = new WeakMap<ReadonlyArray<ResolvedFlow>, ReadonlySet<stri
 
 const listSites = (flow: ResolvedFlow, flows: ReadonlyArray<ResolvedFlow>): ReadonlyArray<string> => {
   if (!isFailoverDisabled(flow)) return []
-  const centres = centresByFlows.get(flows) ?? findCentres(flows)
-  centresByFlows.set(flows, centres)
+  const centres = centresByFlows.getOrInsertComputed(flows, () => findCentres(flows))
   return [flow.source, flow.target].filter((alias) => !centres.has(alias))
 }
 

@@ -217,22 +217,29 @@ const sendFetch = Effect.fnUntraced(
     }, requestedAtMs)
     const { maxWaitMs } = paced
     const maxBytes = core.cluster.quotas.fetchPace(link.broker).maxBytes(paced.wantedBytes, requestedAtMs)
-    const response = yield* Effect.result(core.cluster.request({ kind: "broker", id: link.broker }, shareFetch, {
-      groupId: core.groupId,
-      memberId: core.memberId,
-      shareSessionEpoch: plan.epoch,
-      maxWaitMs,
-      minBytes: 1,
-      maxBytes,
-      maxRecords: demand.maxRecords - (link.buffered?.records ?? 0),
-      batchSize: demand.maxRecords,
-      shareAcquireMode: demand.isStrict === true ? RECORD_LIMIT : BATCH_OPTIMIZED,
-      topics: byTopic(named.values(), (p) => ({
-        partitionIndex: p.partition,
-        acknowledgementBatches: ackBatches(p.units.map((u) => u.part))
-      })),
-      forgottenTopicsData: byTopic(plan.forget, (p) => p.partition)
-    }, { purpose: link.purpose, timeoutMs: maxWaitMs + core.options.requestTimeoutMs }))
+    const response = yield* Effect.result(
+      core.cluster.request(
+        { kind: "broker", id: link.broker },
+        shareFetch,
+        {
+          groupId: core.groupId,
+          memberId: core.memberId,
+          shareSessionEpoch: plan.epoch,
+          maxWaitMs,
+          minBytes: 1,
+          maxBytes,
+          maxRecords: demand.maxRecords - (link.buffered?.records ?? 0),
+          batchSize: demand.maxRecords,
+          shareAcquireMode: demand.isStrict === true ? RECORD_LIMIT : BATCH_OPTIMIZED,
+          topics: byTopic(named.values(), (p) => ({
+            partitionIndex: p.partition,
+            acknowledgementBatches: ackBatches(p.units.map((u) => u.part))
+          })),
+          forgottenTopicsData: byTopic(plan.forget, (p) => p.partition)
+        },
+        { purpose: link.purpose, timeoutMs: maxWaitMs + core.options.requestTimeoutMs }
+      )
+    )
     if (pendingAck !== null) {
       yield* Fiber.join(pendingAck)
       // The session was lost and its connection closed, so the broker has released whatever this fetch acquired.

@@ -74,9 +74,11 @@ const REQUESTS = {
         operation: acl.operation,
         permissionType: acl.permissionType
       }))
-    }).pipe(Effect.map(({ filterResults }) =>
-      filterResults.map((result) => result.matchingAcls.find(({ errorCode }) => errorCode !== NONE) ?? result)
-    ))
+    }).pipe(
+      Effect.map(({ filterResults }) =>
+        filterResults.map((result) => result.matchingAcls.find(({ errorCode }) => errorCode !== NONE) ?? result)
+      )
+    )
 }
 
 /** Returns the error of each ACL that failed. */

@@ -69,10 +69,13 @@ export const listTransactionalIds = (cluster: Cluster) =>
   })).pipe(Effect.catchTag("UnsupportedError", () => Effect.succeed(null)))
 
 const listClientIds = (cluster: Cluster) =>
-  Effect.all({
-    groups: Effect.map(listAllGroups(cluster), (groups) => new Set(groups.keys())),
-    transactions: Effect.map(listTransactionalIds(cluster), (ids) => ids ?? new Set<string>())
-  }, { concurrency: "unbounded" })
+  Effect.all(
+    {
+      groups: Effect.map(listAllGroups(cluster), (groups) => new Set(groups.keys())),
+      transactions: Effect.map(listTransactionalIds(cluster), (ids) => ids ?? new Set<string>())
+    },
+    { concurrency: "unbounded" }
+  )
 
 const toNames = (groups: Iterable<string>, transactions: Iterable<string>): ReadonlyArray<ResourcePattern> => [
   ...Array.from(groups, (id) => toLiteral(GROUP_RESOURCE, id)),
@@ -125,11 +128,11 @@ const mayDeleteAnyTopic = (cluster: Cluster) =>
 export const mayBeOpenByDefault = Effect.fnUntraced(function*(cluster: Cluster, acls: ReadonlyArray<Acl> | null) {
   const configs = yield* cluster.retrying(Effect.gen(function*() {
     const id = (yield* cluster.brokers)[0]?.id ?? 0
-    return yield* requestConfigs(cluster, { kind: "broker", id }, {
-      kind: "broker",
-      name: `${id}`,
-      keys: [ALLOW_EVERYONE]
-    })
+    return yield* requestConfigs(
+      cluster,
+      { kind: "broker", id },
+      { kind: "broker", name: `${id}`, keys: [ALLOW_EVERYONE] }
+    )
   }))
   const isSet = Result.isSuccess(configs) &&
     configs.success.some(({ name, value }) => name === ALLOW_EVERYONE && value !== "false")

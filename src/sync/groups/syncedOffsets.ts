@@ -64,8 +64,7 @@ export class SyncedOffsets {
   add(group: string, { partition, topic }: TopicPartition, pair: OffsetPair): void {
     const key = [group, topic] as const
     const name = JSON.stringify(key)
-    const synced = this.#topics.get(name) ?? { key, partitions: this.#readStored(key) }
-    this.#topics.set(name, synced)
+    const synced = this.#topics.getOrInsertComputed(name, () => ({ key, partitions: this.#readStored(key) }))
     const known = synced.partitions.get(partition)
     if (known?.[0] === pair[0] && known[1] === pair[1]) return
     synced.partitions.set(partition, pair)

@@ -56,8 +56,7 @@ const applyStatus = (statuses: Map<string, ConnectorStatus>, { key, value }: Rec
   if (name === undefined) return
   const parsed = parseJson(String(value))
   const state = isObject(parsed) && typeof parsed["state"] === "string" ? parsed["state"] : null
-  const status = statuses.get(name) ?? { state: null, tasks: new Map<string, string>() }
-  statuses.set(name, status)
+  const status = statuses.getOrInsertComputed(name, () => ({ state: null, tasks: new Map<string, string>() }))
   if (task === undefined) {
     status.state = state
     if (state === null) status.tasks.clear()

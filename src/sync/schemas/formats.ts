@@ -52,8 +52,7 @@ export class FormatSurvey {
     this.#total++
     const format = this.#isJoin ? "streams" : recognize(this.#topic, this.#part, record, bytes)
     if (format === null) return
-    const found = this.#found.get(format) ?? { count: 0, sample: Buffer.from(bytes) }
-    this.#found.set(format, found)
+    const found = this.#found.getOrInsertComputed(format, () => ({ count: 0, sample: Buffer.from(bytes) }))
     found.count++
   }
 

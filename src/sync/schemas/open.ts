@@ -99,8 +99,7 @@ const coalesce = <A>(read: (key: string) => RegistryCall<A>): (key: string) => R
   const byKey = new Map<string, { readonly lock: Semaphore.Semaphore; next: { exit?: Exit.Exit<A, RegistryError> } }>()
   return (key) =>
     Effect.suspend(() => {
-      const state = byKey.get(key) ?? { lock: Semaphore.makeUnsafe(1), next: {} }
-      byKey.set(key, state)
+      const state = byKey.getOrInsertComputed(key, () => ({ lock: Semaphore.makeUnsafe(1), next: {} }))
       const round = state.next
       return state.lock.withPermit(Effect.suspend(() => {
         if (round.exit !== undefined) return round.exit

@@ -184,8 +184,11 @@ export const makeRegistrar = ({ source, target }: RegistryPair, isReverseFlow: b
     yield* alignNormalize(copy)
     const id = yield* Effect.catchIf(register(copy), ({ status }) => status === 422, (error) =>
       // An earlier run with preserve-ids has left the subject in IMPORT mode.
-      Effect.flatMap(assertWritable(subject), ({ mode }) =>
-        mode === "IMPORT" ? Effect.andThen(target.setMode(subject, "READWRITE"), register(copy)) : Effect.fail(error)))
+      Effect.flatMap(
+        assertWritable(subject),
+        ({ mode }) =>
+          mode === "IMPORT" ? Effect.andThen(target.setMode(subject, "READWRITE"), register(copy)) : Effect.fail(error)
+      ))
     const found = yield* find(copy)
     if (found?.id === id) return found
     // The registry has added its default metadata or rules, so the definition no longer matches.

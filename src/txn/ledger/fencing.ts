@@ -46,8 +46,7 @@ export class FencingTimers {
     const over = new Set<string>()
     let leftMs = Infinity
     for (const entry of entries) {
-      const since = this.#since.get(entry.offset) ?? nowMs
-      this.#since.set(entry.offset, since)
+      const since = this.#since.getOrInsert(entry.offset, nowMs)
       const left = since + this.of(entry.done.transactionalId) - nowMs
       if (left <= 0) over.add(entry.done.transactionalId)
       else leftMs = Math.min(leftMs, left)

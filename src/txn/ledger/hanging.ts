@@ -167,16 +167,21 @@ export const writeMarker = Effect.fnUntraced(function*(
     duration: TIMEOUT_MS,
     orElse: () => brokerError(LEADER_NOT_AVAILABLE)
   })
-  const response = yield* cluster.request({ kind: "broker", id: leader }, writeTxnMarkers, {
-    markers: [{
-      producerId: at.producerId,
-      producerEpoch: markerEpoch(at, version),
-      transactionResult: committed,
-      topics: [{ name: at.topic, partitionIndexes: [at.partition] }],
-      coordinatorEpoch: at.coordinatorEpoch,
-      transactionVersion: version
-    }]
-  }, { purpose, timeoutMs: 2 * TIMEOUT_MS })
+  const response = yield* cluster.request(
+    { kind: "broker", id: leader },
+    writeTxnMarkers,
+    {
+      markers: [{
+        producerId: at.producerId,
+        producerEpoch: markerEpoch(at, version),
+        transactionResult: committed,
+        topics: [{ name: at.topic, partitionIndexes: [at.partition] }],
+        coordinatorEpoch: at.coordinatorEpoch,
+        transactionVersion: version
+      }]
+    },
+    { purpose, timeoutMs: 2 * TIMEOUT_MS }
+  )
   const [result] = response.markers.flatMap(({ topics }) => topics.flatMap(({ partitions }) => partitions))
   if (result === undefined) return yield* brokerError(UNKNOWN_SERVER_ERROR, "the response omits the partition")
   const code = result.errorCode

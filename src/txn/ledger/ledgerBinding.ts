@@ -183,10 +183,9 @@ class LaneProducer implements TransactionLane {
       for (const claim of claimsOf(sourceClusterId, ranges)) {
         yield* reader.until((state) => state.ready)
         const sorted = classifyClaim(reader.state(), claim)
-        const topicId = ranges.find((range) =>
-          range.topic === claim.topic && range.partition === claim.slot.partition
-        )?.topicId ??
-          claim.slot.topicId
+        const topicId =
+          ranges.find((range) => range.topic === claim.topic && range.partition === claim.slot.partition)?.topicId ??
+            claim.slot.topicId
         for (const part of ["done", "wait", "ours"] as const) {
           for (const range of sorted[part]) {
             triage[part].push({ topic: claim.topic, topicId, partition: claim.slot.partition, ...range })

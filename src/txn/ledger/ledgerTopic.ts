@@ -139,12 +139,10 @@ const unsafe = (
 /** Retries while the broker does not know the new topic yet. */
 const describe = (cluster: Cluster, name: string) =>
   cluster.retrying(Effect.gen(function*() {
-    const described = (yield* describeTopicConfigs(cluster, [name], [
-      MIN_ISR,
-      ...LEDGER_CONFIGS.map((config) => config.name)
-    ])).get(
-      name
-    )
+    const described =
+      (yield* describeTopicConfigs(cluster, [name], [MIN_ISR, ...LEDGER_CONFIGS.map((config) => config.name)])).get(
+        name
+      )
     if (described !== undefined && (described.ok || !described.gone)) return described
     return yield* brokerError("DescribeConfigs", UNKNOWN_TOPIC_OR_PARTITION, name)
   }))

@@ -131,19 +131,26 @@ const sendAddPartitions = (
     const topics = new Map<string, Array<number>>()
     for (const { partition, topic } of partitions) topics.set(topic, [...topics.get(topic) ?? [], partition])
     const result = yield* Effect.result(
-      coordinator.cluster.request(coordinatorOf(coordinator.transactionalId), addPartitionsToTxn, {
-        v3AndBelowTransactionalId: coordinator.transactionalId,
-        v3AndBelowProducerId: identity.producerId,
-        v3AndBelowProducerEpoch: identity.epoch,
-        v3AndBelowTopics: [...topics].map(([name, indexes]) => ({ name, partitions: indexes }))
-      }, { purpose: coordinator.purpose, timeoutMs: coordinator.settings.requestTimeoutMs, waitsForQuota: true })
+      coordinator.cluster.request(
+        coordinatorOf(coordinator.transactionalId),
+        addPartitionsToTxn,
+        {
+          v3AndBelowTransactionalId: coordinator.transactionalId,
+          v3AndBelowProducerId: identity.producerId,
+          v3AndBelowProducerEpoch: identity.epoch,
+          v3AndBelowTopics: [...topics].map(([name, indexes]) => ({ name, partitions: indexes }))
+        },
+        { purpose: coordinator.purpose, timeoutMs: coordinator.settings.requestTimeoutMs, waitsForQuota: true }
+      )
     )
     if (result._tag === "Success") {
-      return new Map(result.success.resultsByTopicV3AndBelow.flatMap((topic) =>
-        topic.resultsByPartition.map((p) =>
-          [partitionName(topic.name, p.partitionIndex), p.partitionErrorCode] as const
+      return new Map(
+        result.success.resultsByTopicV3AndBelow.flatMap((topic) =>
+          topic.resultsByPartition.map((p) =>
+            [partitionName(topic.name, p.partitionIndex), p.partitionErrorCode] as const
+          )
         )
-      ))
+      )
     }
     yield* coordinator.onWait(result.failure.message)
     if (isDenied(result.failure)) {

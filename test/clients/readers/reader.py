@@ -3,6 +3,7 @@
 import asyncio
 import sys
 import threading
+from importlib import metadata
 
 POLL_MS = 200
 # kafka-python 3.0 discards the assignment of a join that ends between two polls, so one poll must cover the join.
@@ -29,6 +30,12 @@ def print_records(by_partition):
 
 
 def read_with_kafka_python():
+    if metadata.version("kafka-python") == "2.0.2":
+        # Its own copy of six uses an import hook that Python no longer has.
+        import six
+
+        sys.modules["kafka.vendor.six.moves"] = six.moves
+
     from kafka import KafkaConsumer
 
     consumer = KafkaConsumer(*topics, **settings)

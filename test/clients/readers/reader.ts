@@ -17,11 +17,14 @@ const print = (topic: string, key: Bytes, value: Bytes): void =>
 const READERS: Readonly<Record<string, () => Promise<() => Promise<unknown>>>> = {
   librdkafka: async () => {
     const { connect, disconnect, KafkaConsumer } = await import("../../kit/rdkafka.ts")
-    const consumer = new KafkaConsumer({
-      "bootstrap.servers": bootstrap,
-      "group.id": groupId,
-      ...isReadCommitted && { "isolation.level": "read_committed" }
-    }, { "auto.offset.reset": "earliest" })
+    const consumer = new KafkaConsumer(
+      {
+        "bootstrap.servers": bootstrap,
+        "group.id": groupId,
+        ...isReadCommitted && { "isolation.level": "read_committed" }
+      },
+      { "auto.offset.reset": "earliest" }
+    )
     await connect(consumer)
     consumer.on("data", ({ key, topic, value }) => print(topic, key as Bytes, value))
     consumer.subscribe(topics).consume()

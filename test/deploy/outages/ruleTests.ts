@@ -93,11 +93,14 @@ const toTest = ({ fired, name, phases }: Scenario, firstRow: ReadonlyArray<Panel
 
 export const renderRuleTests = (scenarios: ReadonlyArray<Scenario> = SCENARIOS): string => {
   const firstRow = readFirstRow()
-  return stringify({
-    rule_files: [join(projectRoot, "deploy/prometheus/rules.yaml")],
-    evaluation_interval: "1m",
-    tests: Object.entries(SETUPS).flatMap(([setup, labelsOf]) =>
-      scenarios.map((scenario) => toTest({ ...scenario, name: `${scenario.name} (${setup})` }, firstRow, labelsOf))
-    )
-  }, { lineWidth: 0, aliasDuplicateObjects: false })
+  return stringify(
+    {
+      rule_files: [join(projectRoot, "deploy/prometheus/rules.yaml")],
+      evaluation_interval: "1m",
+      tests: Object.entries(SETUPS).flatMap(([setup, labelsOf]) =>
+        scenarios.map((scenario) => toTest({ ...scenario, name: `${scenario.name} (${setup})` }, firstRow, labelsOf))
+      )
+    },
+    { lineWidth: 0, aliasDuplicateObjects: false }
+  )
 }

@@ -286,16 +286,19 @@ export const SCENARIOS: ReadonlyArray<Scenario> = [
   },
   {
     name: "after reverse, a rejected login pages once",
-    phases: [{ minutes: 20, pods: { a: readScrape("reversed") } }, {
-      minutes: 40,
-      pods: {
-        a: {
-          ...omit("reversed, east down", /cluster_down|broker_problems/),
-          "onceover_broker_problems{flow=\"f\",cluster=\"east\",cause=\"login\"}": 3,
-          "onceover_broker_problems{flow=\"f.reverse\",cluster=\"east\",cause=\"login\"}": 3
+    phases: [
+      { minutes: 20, pods: { a: readScrape("reversed") } },
+      {
+        minutes: 40,
+        pods: {
+          a: {
+            ...omit("reversed, east down", /cluster_down|broker_problems/),
+            "onceover_broker_problems{flow=\"f\",cluster=\"east\",cause=\"login\"}": 3,
+            "onceover_broker_problems{flow=\"f.reverse\",cluster=\"east\",cause=\"login\"}": 3
+          }
         }
       }
-    }],
+    ],
     fired: { OnceoverLoginFails: 1, OnceoverControlTopicUnusable: 1 }
   },
   {

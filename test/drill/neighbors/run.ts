@@ -148,9 +148,11 @@ export const runNeighbors = ({ seed, setup, steps }: NeighborHistory, stage: Sta
         yield* awaitSyncs(site)
         judgeOrigins(site)
         yield* judgeOwnTopics(site)
-      }).pipe(Effect.catchDefect((defect) =>
-        Effect.sync(() => site.fail({ invariant: 6, rule: "the drill failed", detail: `${(defect as Error).stack}` }))
-      ))
+      }).pipe(
+        Effect.catchDefect((defect) =>
+          Effect.sync(() => site.fail({ invariant: 6, rule: "the drill failed", detail: `${(defect as Error).stack}` }))
+        )
+      )
       const result = { violations: [...site.violations.values()], lines: [...site.lines] }
       for (const process of site.services.values()) {
         process.signal("SIGKILL")

@@ -330,10 +330,10 @@ describe("first contact", () => {
 
   it("a source with Kafka's defaults, with its configs and without", async () => {
     for (
-      const [restrictions, names] of [[{}, `${OFFSETS} is 3`], [
-        { without: ["DescribeConfigs"] },
-        `if ${OFFSETS} has its default`
-      ]] as const
+      const [restrictions, names] of [
+        [{}, `${OFFSETS} is 3`],
+        [{ without: ["DescribeConfigs"] }, `if ${OFFSETS} has its default`]
+      ] as const
     ) {
       const { init } = await beginContact({ source: ["bare", restrictions], target: ["compose"] })
       const { code, text } = await within(init(), { timeoutMs: REFUSAL_TIMEOUT_MS, what: "init to fail" })

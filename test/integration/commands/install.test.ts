@@ -156,7 +156,7 @@ describe.each([["tarball", packTarball], ["git", commitWorkingTree]])(
     })
 
     it("compiles and runs the library example with the application's own effect", async () => {
-      await exec(folder, "npm", "install", "effect@~4.1.0")
+      await exec(folder, "npm", "install", "effect@~4.2.3")
       assert.isFalse(existsSync(join(folder, "node_modules/onceover/node_modules/effect")))
       assert.lengthOf((await exec(folder, "npm", "ls", "effect", "--all", "--parseable")).trim().split("\n"), 1)
       writeFileSync(join(folder, "example.mts"), libraryExample())

@@ -46,27 +46,32 @@ const bothModes = (topic: string, share: Config = {}): Config => {
     "tasks.max": 1
   }
   const exact = { "delivery.guarantee": "exactly-once", "exactly.once.fallback": "fail" }
-  return mirrorConfig(source, target, {}, {
-    flows: [
-      { ...common, name: "shared", "group.protocol": "share", "group.id": unique("shared"), ...share },
-      {
-        ...common,
-        name: "ordered",
-        "group.protocol": "consumer",
-        "group.id": unique("ordered"),
-        "topic.mapping": { [topic]: `ordered.${topic}` }
-      },
-      {
-        ...common,
-        ...exact,
-        name: unique("exact"),
-        "group.protocol": "share",
-        "group.id": unique("exact"),
-        "topic.mapping": { [topic]: `exact.${topic}` },
-        ...share
-      }
-    ]
-  })
+  return mirrorConfig(
+    source,
+    target,
+    {},
+    {
+      flows: [
+        { ...common, name: "shared", "group.protocol": "share", "group.id": unique("shared"), ...share },
+        {
+          ...common,
+          name: "ordered",
+          "group.protocol": "consumer",
+          "group.id": unique("ordered"),
+          "topic.mapping": { [topic]: `ordered.${topic}` }
+        },
+        {
+          ...common,
+          ...exact,
+          name: unique("exact"),
+          "group.protocol": "share",
+          "group.id": unique("exact"),
+          "topic.mapping": { [topic]: `exact.${topic}` },
+          ...share
+        }
+      ]
+    }
+  )
 }
 const placesOf = (topic: string) =>
   [

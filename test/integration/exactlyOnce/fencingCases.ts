@@ -146,10 +146,7 @@ export const testFencingAndRecovery = (name: string, target: Target) => {
         assert.deepStrictEqual(yield* mirror(of, first, range(7, 9)), { kind: "committed" })
         const second = yield* lane(of, "b")
         const triage = yield* sorted(second, [range(0, 12)])
-        assert.deepStrictEqual([triage.done, triage.ours], [[range(0, 4), range(7, 9)], [
-          range(5, 6),
-          range(10, 12)
-        ]])
+        assert.deepStrictEqual([triage.done, triage.ours], [[range(0, 4), range(7, 9)], [range(5, 6), range(10, 12)]])
         assert.deepStrictEqual(yield* values(of), [...numbers(0, 4), ...numbers(7, 9)])
       }).pipe(Effect.scoped))
 

@@ -27,9 +27,10 @@ const { source: east, target: west } = sharedClusters()
 type RunInstance = (cluster: Bootstrap, group: string, topic: string, count: number) => Promise<number>
 
 const runConsumer = (assigns: boolean): RunInstance => async ({ bootstrap }, group, topic, count) => {
-  const consumer = new KafkaConsumer({ "bootstrap.servers": bootstrap, "group.id": group }, {
-    "auto.offset.reset": "earliest"
-  })
+  const consumer = new KafkaConsumer(
+    { "bootstrap.servers": bootstrap, "group.id": group },
+    { "auto.offset.reset": "earliest" }
+  )
   await connect(consumer)
   if (assigns) consumer.assign([{ topic, partition: 0 }])
   else consumer.subscribe([topic])

@@ -110,10 +110,10 @@ it.concurrent("the group tools delete the offsets that only the target has, and 
   await awaitFindings("promote", /only-on-target/)
   for (const [kind, id] of groups) {
     const left = await asSuperUser(target, (admin) => fetchStartedOffsets(admin, id, kind))
-    assert.deepStrictEqual([...left.values()].map(({ offset, topic }) => [topic, offset]), [[topics[0], 1], [
-      topics[0],
-      1
-    ]])
+    assert.deepStrictEqual([...left.values()].map(({ offset, topic }) => [topic, offset]), [
+      [topics[0], 1],
+      [topics[0], 1]
+    ])
   }
 })
 

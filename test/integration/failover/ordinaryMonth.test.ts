@@ -296,10 +296,10 @@ it("needs no action for everyday work, and at most one for each deliberate act",
   await createTopic(east, "legacy")
   await write(["legacy"], "new")
   await doDeliberateActs("bank")
-  assert.sameMembers([...await attend()], [
-    ...listExpectedActions("bank"),
-    "topic-on-both-sides legacy: kafka-topics.sh"
-  ])
+  assert.sameMembers(
+    [...await attend()],
+    [...listExpectedActions("bank"), "topic-on-both-sides legacy: kafka-topics.sh"]
+  )
 
   await stopThird()
   await runOk(["promote", service.configFile, "--to", "west", "--wait"])

@@ -116,10 +116,10 @@ describe("a failover with two flows", () => {
     await command(`offsets translate --flow ${home} --group ${app}-own --commit`, both)
     const places = [0, 1].map((partition) => ({ topic, partition }))
     const originals = await readTopics(east, [topic])
-    assert.deepStrictEqual([...await committedOffsets(east, app, places)], [
-      [`${topic}-0`, consumedUpTo(originals, 0, 41)],
-      [`${topic}-1`, consumedUpTo(originals, 1, 50)]
-    ])
+    assert.deepStrictEqual(
+      [...await committedOffsets(east, app, places)],
+      [[`${topic}-0`, consumedUpTo(originals, 0, 41)], [`${topic}-1`, consumedUpTo(originals, 1, 50)]]
+    )
     assert.deepStrictEqual(await read(east, app, topic), behind(originals, [41, 50]))
     assert.deepStrictEqual(await read(east, `${app}-own`, back), behind(await readTopics(west, [topic]), [11, 3]))
   })

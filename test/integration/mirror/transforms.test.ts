@@ -80,11 +80,10 @@ for (const mode of ["share", "consumer"] as const) {
       assert.deepStrictEqual(ids(dead), ids(bad))
       for (const letter of dead) {
         const original = bad.find((record) => identityOf(record) === identityOf(letter)) as AuditRecord
-        assert.deepStrictEqual([letter.key, letter.value, letter.timestamp], [
-          original.key,
-          original.value,
-          original.timestamp
-        ])
+        assert.deepStrictEqual(
+          [letter.key, letter.value, letter.timestamp],
+          [original.key, original.value, original.timestamp]
+        )
         const connect = Object.fromEntries(
           letter.headers.filter(([name]) => name.startsWith("__connect.errors.")).map(([name, value]) => [
             name.slice("__connect.errors.".length),
@@ -204,9 +203,11 @@ it("the dead-letter topic takes the records that the target topic rejects for th
     configs: { "max.message.bytes": "5000000", "message.timestamp.after.max.ms": "86400000" }
   })
   await createTopic(target, `east.${topic}`, { configs: { "message.timestamp.after.max.ms": "3600000" } })
-  const records = [{ value: "early", timestamp: Date.now() + 3 * 3_600_000 }, { value: randomBytes(2_000_000) }, {
-    value: "next"
-  }]
+  const records = [
+    { value: "early", timestamp: Date.now() + 3 * 3_600_000 },
+    { value: randomBytes(2_000_000) },
+    { value: "next" }
+  ]
   await load(source, records.map((record) => ({ ...record, topic, partition: 0 })), {
     properties: { "message.max.bytes": "5000000" }
   })

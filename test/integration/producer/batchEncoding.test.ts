@@ -30,10 +30,10 @@ const records: ReadonlyArray<Rec> = [
   record(4, {
     key: Buffer.from("noise"),
     value: noise,
-    headers: [{ key: Buffer.from("h"), value: noise.subarray(0, 300) }, {
-      key: Buffer.from("h"),
-      value: Buffer.from("2")
-    }]
+    headers: [
+      { key: Buffer.from("h"), value: noise.subarray(0, 300) },
+      { key: Buffer.from("h"), value: Buffer.from("2") }
+    ]
   }),
   ...Array.from(
     { length: 2_000 },

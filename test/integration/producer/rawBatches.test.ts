@@ -23,10 +23,10 @@ const record = (name: string, bytes = 20): Rec => ({
   timestamp: BigInt(START),
   key: Buffer.from(`key-${name}`),
   value: Buffer.from(name.padEnd(bytes, ".")),
-  headers: [{ key: Buffer.from("h"), value: Buffer.from([0xff, 0x00, 0xfe]) }, {
-    key: Buffer.from("h"),
-    value: Buffer.from("")
-  }]
+  headers: [
+    { key: Buffer.from("h"), value: Buffer.from([0xff, 0x00, 0xfe]) },
+    { key: Buffer.from("h"), value: Buffer.from("") }
+  ]
 })
 const batchOf = (names: ReadonlyArray<string>, codec: Codec = "none", bytes = 20): Buffer =>
   encodeBatch(names.map((name) => record(name, bytes)), { codec })
@@ -70,11 +70,10 @@ describe("a raw-batch producer", () => {
         assert.isTrue(stored?.crcIsValid())
 
         const [first] = yield* Effect.promise(() => readTopics(target, [topic]))
-        assert.deepStrictEqual([first?.key?.toString(), first?.timestamp, first?.headers.map(([, value]) => value)], [
-          "key-a",
-          START,
-          [Buffer.from([0xff, 0x00, 0xfe]), Buffer.from("")]
-        ])
+        assert.deepStrictEqual(
+          [first?.key?.toString(), first?.timestamp, first?.headers.map(([, value]) => value)],
+          ["key-a", START, [Buffer.from([0xff, 0x00, 0xfe]), Buffer.from("")]]
+        )
       }).pipe(Effect.scoped))
   }
 

@@ -19,12 +19,17 @@ const { source, target } = sharedClusters()
 const PRESERVE = { "schemas.mode": "preserve-ids", "schemas.sync.interval.seconds": 1 }
 
 const configOf = (east: string, west: string, flow: Config): Config =>
-  mirrorConfig(source, target, { "group.id": unique("group"), ...flow }, {
-    clusters: {
-      east: { "bootstrap.servers": source.bootstrap, "schema.registry.url": east },
-      west: { "bootstrap.servers": target.bootstrap, "schema.registry.url": west }
+  mirrorConfig(
+    source,
+    target,
+    { "group.id": unique("group"), ...flow },
+    {
+      clusters: {
+        east: { "bootstrap.servers": source.bootstrap, "schema.registry.url": east },
+        west: { "bootstrap.servers": target.bootstrap, "schema.registry.url": west }
+      }
     }
-  })
+  )
 
 const startDouble = async () => {
   const registry = await startRegistry()

@@ -50,12 +50,17 @@ afterEach(() => Promise.all(started.splice(0).map((mirror) => mirror.dispose()))
 afterAll(() => Promise.all([east?.stop(), west?.stop()]))
 
 const configOf = (flow: Config): Config =>
-  mirrorConfig(source, target, { "group.id": unique("schemas"), ...flow }, {
-    clusters: {
-      east: { "bootstrap.servers": source.bootstrap, "schema.registry.url": east.url },
-      west: { "bootstrap.servers": target.bootstrap, "schema.registry.url": west.url }
+  mirrorConfig(
+    source,
+    target,
+    { "group.id": unique("schemas"), ...flow },
+    {
+      clusters: {
+        east: { "bootstrap.servers": source.bootstrap, "schema.registry.url": east.url },
+        west: { "bootstrap.servers": target.bootstrap, "schema.registry.url": west.url }
+      }
     }
-  })
+  )
 
 const start = async (config: Config): Promise<Onceover> => {
   const mirror = await startOnceover({ config })

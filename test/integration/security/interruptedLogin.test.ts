@@ -54,12 +54,15 @@ const join = Effect.fnUntraced(function*(key: number, password: string) {
     conf: librdkafkaConf(settings, { groupId, metadataRefreshMs: 1_000, member: "1" }),
     connectTimeoutMs: 60_000,
     pollIntervalMs: 50
-  })({ groupId, revokeTimeoutMs: 1_000, closeTimeoutMs: 1_000 }, {
-    assigned: () => Effect.asVoid(Deferred.succeed(assigned, undefined)),
-    revoked: () => Effect.void,
-    lost: () => Effect.void,
-    failed: (error) => Effect.asVoid(Deferred.fail(assigned, error))
-  })
+  })(
+    { groupId, revokeTimeoutMs: 1_000, closeTimeoutMs: 1_000 },
+    {
+      assigned: () => Effect.asVoid(Deferred.succeed(assigned, undefined)),
+      revoked: () => Effect.void,
+      lost: () => Effect.void,
+      failed: (error) => Effect.asVoid(Deferred.fail(assigned, error))
+    }
+  )
   yield* member.subscribe([TOPIC])
   yield* Deferred.await(assigned)
   return drops

@@ -127,11 +127,11 @@ beforeAll(async () => {
     }
   })
   // Only the reader may join the flows' groups and only the writer may write, so a mixed-up principal fails.
-  await allow(kafka, "reader", [["ALL", "TOPIC", "in-*"], ["ALL", "GROUP", "mirror-*"], [
-    "DESCRIBE",
-    "CLUSTER",
-    "kafka-cluster"
-  ]])
+  await allow(kafka, "reader", [
+    ["ALL", "TOPIC", "in-*"],
+    ["ALL", "GROUP", "mirror-*"],
+    ["DESCRIBE", "CLUSTER", "kafka-cluster"]
+  ])
   await allow(kafka, "writer", [
     ["ALL", "TOPIC", "*"],
     ["ALL", "GROUP", "__onceover*"],

@@ -1,6 +1,6 @@
 /** Applications move from Kafka 3.9 to the pinned Kafka and back, with SCRAM and ACLs, and with only the printed commands. */
 import { Effect } from "effect"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { afterAll, assert, beforeAll, expect, it, onTestFinished } from "vitest"
 import { allows, readGroupOperations, readTopicOperations } from "../../../src/kafka/admin/authorizedOperations.ts"
 import {
@@ -96,11 +96,8 @@ it.each([["east", 1], ["west", 2]] as const)(
       cluster,
       Effect.fnUntraced(function*(admin) {
         const client = yield* makeCluster("user", login(cluster, "mirror"))
-        for (
-          const acls of fc.sample(fc.array(anyAcl, { minLength: 20, maxLength: 30 }), { seed, numRuns: 45 }).map(
-            dedupeAcls
-          )
-        ) {
+        const anyAcls = fc.array(anyAcl, { minLength: 20, maxLength: 30 }).map(dedupeAcls)
+        for (const acls of yield* Effect.promise(() => fc.sample(anyAcls, { seed, numRuns: 45 }))) {
           yield* setAcls(admin, "CreateAcls", acls)
           const index = new AclIndex(acls)
           for (const { isAllowed, ...request } of yield* readDecisions(client)) {

@@ -317,9 +317,12 @@ describe("SASL", () => {
       })
       const cluster = yield* makeCluster("short", settings)
       // Metadata would lead past the proxy, to the broker's own port.
-      const ask = cluster.request({ kind: "any" }, findCoordinator, { keyType: 0, coordinatorKeys: ["g"] }, {
-        minVersion: 4
-      })
+      const ask = cluster.request(
+        { kind: "any" },
+        findCoordinator,
+        { keyType: 0, coordinatorKeys: ["g"] },
+        { minVersion: 4 }
+      )
       const failures: Array<string> = []
       const asked = Effect.match(ask, {
         onFailure: (error) => failures.push(error.message),

@@ -160,11 +160,11 @@ describe("a share consumer", () => {
       const [first] = yield* acquire(consumer, 10)
       yield* consumer.acknowledge(first!, [{ first: 0, last: 4, type: "accept" }])
       const results = yield* consumer.acknowledge(first!, [{ first: 3, last: 12, type: "accept" }])
-      assert.deepStrictEqual(results.map((r) => [r.first, r.last, r.outcome]), [[3, 4, "lost"], [5, 9, "done"], [
-        10,
-        12,
-        "lost"
-      ]])
+      assert.deepStrictEqual(results.map((r) => [r.first, r.last, r.outcome]), [
+        [3, 4, "lost"],
+        [5, 9, "done"],
+        [10, 12, "lost"]
+      ])
     })))
 
   it.live("accepts the previous poll's records at the next poll in implicit mode", () =>

@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { UsageError } from "../../../src/cli/arguments.ts"
 import { type CommandLine, parseCommandLine } from "../../../src/cli/commandLine.ts"
 import type { CommandInfo } from "../../../src/cli/command.ts"
@@ -200,12 +200,12 @@ describe("the command line parser", () => {
     assert.deepStrictEqual(["x1", "ax", "z", "zz"].map((name) => topics?.test(name)), [true, false, true, false])
   })
 
-  it("never throws, and an error is always one line", () => {
+  it("never throws, and an error is always one line", async () => {
     const word = fc.oneof(
       fc.constantFrom("run", "check", "status", "--json", "--url", "--", "-", "--help", "--=", "--__proto__", "f"),
       fc.string()
     )
-    fc.assert(fc.property(fc.array(word), (args) => {
+    await fc.assert(fc.property(fc.array(word), (args) => {
       const line = parseCommandLine(args.map((arg) => arg.replaceAll("\n", " ")))
       if (line instanceof UsageError) assert.notInclude(line.message, "\n")
     }))

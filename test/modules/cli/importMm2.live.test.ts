@@ -33,10 +33,11 @@ describe("onceover import-mm2", () => {
     assert.deepStrictEqual([good?.code, good?.err], [0, ""])
     assert.strictEqual((parse(good?.out ?? "") as { flows: [{ "tasks.max": number }] }).flows[0]["tasks.max"], 3)
     for (
-      const [end, says] of [[bad, /:5: tasks\.max is "many"/], [java, /:5: .*loads no Java classes/], [
-        ours,
-        /is not a MirrorMaker 2 file/
-      ]] as const
+      const [end, says] of [
+        [bad, /:5: tasks\.max is "many"/],
+        [java, /:5: .*loads no Java classes/],
+        [ours, /is not a MirrorMaker 2 file/]
+      ] as const
     ) {
       assert.deepStrictEqual([end?.code, end?.out], [2, ""])
       assert.match(end?.err ?? "", says)

@@ -71,10 +71,10 @@ describe("the configuration", () => {
 
   it("exits with 2 and one line if the file is missing", async () => {
     const end = await runCli(["run", join(folder, "none.yaml")])
-    assert.deepStrictEqual([end.code, end.err], [
-      2,
-      `${join(folder, "none.yaml")}: cannot be read: there is no such file\n`
-    ])
+    assert.deepStrictEqual(
+      [end.code, end.err],
+      [2, `${join(folder, "none.yaml")}: cannot be read: there is no such file\n`]
+    )
   })
 })
 
@@ -147,17 +147,18 @@ describe("a service", () => {
   it("exits with 1 and one line per reason when it fails", async () => {
     const end = await fixture("fails", ["run", file("fails.yaml", config())]).end
     assert.strictEqual(end.code, 1)
-    assert.deepStrictEqual(logs(end).map((line) => [line["level"], line["msg"]]), [[60, "flow a: refused"], [
-      60,
-      "flow b: refused too"
-    ]])
+    assert.deepStrictEqual(logs(end).map((line) => [line["level"], line["msg"]]), [
+      [60, "flow a: refused"],
+      [60, "flow b: refused too"]
+    ])
   })
 
   for (
-    const [service, words] of [["dies", "internal error: a bug"], [
-      "throws",
-      "internal error: thrown in the background"
-    ], ["rejects", "internal error: rejected in the background"]] as const
+    const [service, words] of [
+      ["dies", "internal error: a bug"],
+      ["throws", "internal error: thrown in the background"],
+      ["rejects", "internal error: rejected in the background"]
+    ] as const
   ) {
     it(`that ${service} exits with 1 and one line, without a stack trace`, async () => {
       const end = await fixture(service, ["run", file(`${service}.yaml`, config())]).end

@@ -36,11 +36,14 @@ const toPoints = (topic: string, ...changes: ReadonlyArray<Partial<RecoveryPoint
 
 it("gives a topic its partitions' earliest time, and no time or lag that is unknown for one of them", () => {
   const text = renderPromote(
-    toReport([], [
-      ...toPoints("known", {}, { lastTimestamp: at(2) }, {}),
-      ...toPoints("unread", {}, { lastTimestamp: null, lag: null, lagAt: null }),
-      ...toPoints("partly", {}, { lastOffset: null, lastTimestamp: null })
-    ]),
+    toReport(
+      [],
+      [
+        ...toPoints("known", {}, { lastTimestamp: at(2) }, {}),
+        ...toPoints("unread", {}, { lastTimestamp: null, lag: null, lagAt: null }),
+        ...toPoints("partly", {}, { lastOffset: null, lastTimestamp: null })
+      ]
+    ),
     "brief"
   )
   const rows = text.split("\n").map((line) => line.trim().split(/ {2,}/))

@@ -40,12 +40,12 @@ it.live(
         )
       const mirrored = (topic: string, count: number) => world.until(topic, () => world.values(topic).length >= count)
       write({ topics: ["orders"] })
-      const ports = yield* Effect.acquireRelease(Effect.promise(() => takePorts(1)), (taken) =>
-        Effect.sync(() => releasePorts(taken)))
-      const running = startCli(["run", path, "--listen", `127.0.0.1:${ports[0]}`], signalEarly("SIGHUP"))
-      yield* Effect.addFinalizer(() =>
-        Effect.sync(() => running.signal("SIGKILL"))
+      const ports = yield* Effect.acquireRelease(
+        Effect.promise(() => takePorts(1)),
+        (taken) => Effect.sync(() => releasePorts(taken))
       )
+      const running = startCli(["run", path, "--listen", `127.0.0.1:${ports[0]}`], signalEarly("SIGHUP"))
+      yield* Effect.addFinalizer(() => Effect.sync(() => running.signal("SIGKILL")))
       yield* mirrored("east.orders", 1)
       yield* Effect.promise(() => running.saw("no flow has changed"))
 

@@ -16,23 +16,26 @@ it.effect("a reload imports MirrorMaker's offsets for a flow whose topics were w
       writeFileSync(file, `${BASE}west->east.enabled = true\neast->west.topics = ${topics}\n`)
     write("fares")
     const imports: Array<ReadonlyArray<string>> = []
-    const code = yield* runCommand.run({ file, untilCaughtUp: false, waitsForClusters: false }, {
-      env: {},
-      out: () => {},
-      err: () => {},
-      terminals: { out: false, err: false },
-      screen: null,
-      setShutdownTimeout: () => {},
-      awaitReload: Effect.sync(() => write("fares, trips")),
-      pipeline: Effect.succeed({
-        importMm2Offsets: ({ flows }) =>
-          Effect.as(Effect.sync(() => imports.push(flows.map(({ name }) => name).sort())), {
-            imported: [],
-            deferred: []
-          }),
-        runService: (_, { nextConfig }) => Effect.asVoid(nextConfig ?? Effect.void)
-      })
-    })
+    const code = yield* runCommand.run(
+      { file, untilCaughtUp: false, waitsForClusters: false },
+      {
+        env: {},
+        out: () => {},
+        err: () => {},
+        terminals: { out: false, err: false },
+        screen: null,
+        setShutdownTimeout: () => {},
+        awaitReload: Effect.sync(() => write("fares, trips")),
+        pipeline: Effect.succeed({
+          importMm2Offsets: ({ flows }) =>
+            Effect.as(Effect.sync(() => imports.push(flows.map(({ name }) => name).sort())), {
+              imported: [],
+              deferred: []
+            }),
+          runService: (_, { nextConfig }) => Effect.asVoid(nextConfig ?? Effect.void)
+        })
+      }
+    )
     assert.strictEqual(code, 0)
     assert.deepStrictEqual(imports, [["east->west", "west->east"], ["east->west"]])
   }))

@@ -66,12 +66,14 @@ const web = (answer: string, code = 200, asked: Array<string | undefined> = []) 
         asked.push(headers.authorization)
         response.writeHead(code).end(answer)
       })
-      server.listen(0, "127.0.0.1", () =>
-        resume(Effect.succeed(`http://127.0.0.1:${(server.address() as AddressInfo).port}`)))
+      server.listen(
+        0,
+        "127.0.0.1",
+        () => resume(Effect.succeed(`http://127.0.0.1:${(server.address() as AddressInfo).port}`))
+      )
       server.unref()
     }),
-    () =>
-      Effect.void
+    () => Effect.void
   )
 
 describe("onceover status", () => {

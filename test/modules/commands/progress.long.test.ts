@@ -17,12 +17,15 @@ describe("the progress of a command", () => {
       })
       const work = Effect.andThen(inStep("counting")(count), Effect.sleep("100 seconds"))
       yield* showProgress((line) => void lines.push(line))(work)
-      assert.deepStrictEqual([...lines.slice(0, 2), ...lines.slice(-2)], [
-        "still counting after 5 s: 1 of 2",
-        "still working after 10 s",
-        "still working after 60 s",
-        "still working after 90 s"
-      ])
+      assert.deepStrictEqual(
+        [...lines.slice(0, 2), ...lines.slice(-2)],
+        [
+          "still counting after 5 s: 1 of 2",
+          "still working after 10 s",
+          "still working after 60 s",
+          "still working after 90 s"
+        ]
+      )
     }))
 
   itVirtual.each(["check", "verify", "plan", "retire"])(

@@ -120,10 +120,10 @@ describe("promote", () => {
           drained: false,
           topics: ["orders"]
         })
-        assert.deepStrictEqual([onTarget(world, "app", "east.orders"), onTarget(world, "app", "east.clicks")], [
-          1,
-          null
-        ])
+        assert.deepStrictEqual(
+          [onTarget(world, "app", "east.orders"), onTarget(world, "app", "east.clicks")],
+          [1, null]
+        )
         world.append("orders", 0, "late")
         const clicks = world.values("east.clicks").length
         yield* world.until("more clicks", () => world.values("east.clicks").length > clicks + 10)

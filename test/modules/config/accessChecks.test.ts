@@ -24,11 +24,10 @@ describe("the access settings", () => {
   it.effect("refuse a read-only standby only if a topic is mirrored both ways", () =>
     Effect.gen(function*() {
       const withBack = (topic: string) =>
-        loadFlows({ topics: ["shop\\..*"], "standby.read.only": true }, {
-          source: "west",
-          target: "east",
-          topics: [topic]
-        })
+        loadFlows(
+          { topics: ["shop\\..*"], "standby.read.only": true },
+          { source: "west", target: "east", topics: [topic] }
+        )
       assert.match((yield* withBack("shop.orders")).lines.join(), /mirrors the same topics back/)
       assert.isTrue((yield* withBack("clicks")).config?.flows[0]?.control.isStandbyReadOnly)
     }))

@@ -94,11 +94,10 @@ describe("between flows", () => {
       ])
       const aliased = yield* load({
         clusters: { ...CLUSTERS, again: CLUSTERS.east },
-        flows: [{ source: "east", target: "west", "group.id": "g" }, {
-          source: "again",
-          target: "west",
-          "group.id": "g"
-        }]
+        flows: [
+          { source: "east", target: "west", "group.id": "g" },
+          { source: "again", target: "west", "group.id": "g" }
+        ]
       })
       assert.deepStrictEqual(aliased.lines, [
         "flows[1].group.id is \"g\", the group of flows[0] on the same source; each flow would miss the records that the other consumes"

@@ -143,12 +143,15 @@ flows: [{ source: east, target: west }]
   it.effect("that have no effect cause a warning and no error", () =>
     Effect.gen(function*() {
       const { config } = yield* load(
-        minimal({
-          clusters: {
-            east: { "bootstrap.servers": "a:1", "metric.reporters": "x.Y" },
-            west: { "bootstrap.servers": "b:1" }
-          }
-        }, { "producer.override.linger.ms": 5 })
+        minimal(
+          {
+            clusters: {
+              east: { "bootstrap.servers": "a:1", "metric.reporters": "x.Y" },
+              west: { "bootstrap.servers": "b:1" }
+            }
+          },
+          { "producer.override.linger.ms": 5 }
+        )
       )
       assert.deepStrictEqual(config?.warnings, [
         "clusters.east.metric.reporters has no effect: no Java class is loaded",

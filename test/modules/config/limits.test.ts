@@ -1,7 +1,7 @@
 /** Each limit of a file allows its own size. Past it, one short message names it. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { readFileSync } from "node:fs"
 import type { ConfigInput } from "../../../src/config/input.ts"
 import * as limits from "../../../src/config/limits.ts"
@@ -90,11 +90,11 @@ it("the manual states every limit", () => {
   assert.deepStrictEqual(numbers.filter((limit) => !page.includes(`| ${limit.toLocaleString("en-US")}`)), [])
 })
 
-it("a list of patterns finds the same first match by lookup as by trying each pattern", () => {
+it("a list of patterns finds the same first match by lookup as by trying each pattern", async () => {
   const join = (...parts: ReadonlyArray<string>) =>
     fc.array(fc.constantFrom(...parts), { maxLength: 4 }).map((chosen) => chosen.join(""))
   const pattern = join("a", "b", "-", ".", "\\.", "\\-", "|", ".*", "\\\\", "[.]")
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(pattern), fc.array(join("a", "b", "-", ".", "\\")), (patterns, names) => {
       const regexes = patterns.map((source) => new RegExp(`^(?:${source})$`))
       const find = makePatternFinder(patterns)

@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { editDistance, nearest } from "../../../src/config/nearest.ts"
 
 /** The recursive definition, as a reference for the table-based implementation. */
@@ -13,9 +13,9 @@ const byDefinition = (a: string, b: string): number => {
 }
 
 describe("the nearest name", () => {
-  it("uses the distance of the recursive definition", () => {
+  it("uses the distance of the recursive definition", async () => {
     const word = fc.string({ unit: fc.constantFrom("a", "b", "c"), maxLength: 5 })
-    fc.assert(fc.property(word, word, (a, b) => assert.strictEqual(editDistance(a, b), byDefinition(a, b))))
+    await fc.assert(fc.property(word, word, (a, b) => assert.strictEqual(editDistance(a, b), byDefinition(a, b))))
   })
 
   it("counts a swap of adjacent characters as one edit, and ignores case, _ and -", () => {

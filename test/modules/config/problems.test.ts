@@ -1,7 +1,7 @@
 /** Error messages for an invalid file: all problems at once, without secrets. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { flowSettings } from "../../../src/config/flowSettings.ts"
 import { KAFKA_SETTINGS } from "../../../src/config/kafkaSettings.ts"
 import { CLUSTERS, load, loadFlow, loadText, minimal } from "../../kit/configFile.ts"
@@ -42,22 +42,23 @@ describe("a key that does not exist", () => {
     ],
     [
       "of a transform",
-      minimal({}, {
-        transforms: "a",
-        "transforms.a.type": "DropHeaders",
-        "transforms.a.headers": "x",
-        "transforms.a.header": "y"
-      }),
+      minimal(
+        {},
+        { transforms: "a", "transforms.a.type": "DropHeaders", "transforms.a.headers": "x", "transforms.a.header": "y" }
+      ),
       "flows[0].transforms.a.header is not a parameter of DropHeaders; allowed: headers; did you mean \"headers\"?"
     ],
     [
       "of a predicate",
-      minimal({}, {
-        predicates: "p",
-        "predicates.p.type": "TopicNameMatches",
-        "predicates.p.pattern": "x",
-        "predicates.p.pattren": "y"
-      }),
+      minimal(
+        {},
+        {
+          predicates: "p",
+          "predicates.p.type": "TopicNameMatches",
+          "predicates.p.pattern": "x",
+          "predicates.p.pattren": "y"
+        }
+      ),
       "flows[0].predicates.p.pattren is not a parameter of TopicNameMatches; allowed: pattern; did you mean \"pattern\"?"
     ]
   ]
@@ -76,7 +77,8 @@ describe("a key that does not exist", () => {
   it.effect("is recognized for every key with two adjacent letters swapped", () =>
     Effect.gen(function*() {
       const names = Object.keys(flowSettings)
-      const samples = fc.sample(fc.tuple(fc.constantFrom(...names), fc.nat()), { seed: 7, numRuns: 60 })
+      const swaps = fc.tuple(fc.constantFrom(...names), fc.nat())
+      const samples = yield* Effect.promise(() => fc.sample(swaps, { seed: 7, numRuns: 60 }))
       for (const [name, n] of samples) {
         const misspelt = swapped(name, n % (name.length - 1))
         if (names.includes(misspelt)) continue

@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { looksLikeProperties, readProperties } from "../../../src/config/properties.ts"
 
 /** The result of java.util.Properties.load (JDK 21) for each text, as printed by Java; null if it throws. */
@@ -52,14 +52,14 @@ describe("a properties file", () => {
     }
   })
 
-  it("round-trips any keys and values", () => {
+  it("round-trips any keys and values", async () => {
     const text = fc.string({
       unit: fc.oneof(
         fc.constantFrom("\\", "=", ":", " ", "#", "!", "\n", "\t", "\f", "\r", "é", "😀"),
         fc.string({ minLength: 1, maxLength: 1, unit: "binary-ascii" })
       )
     })
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.dictionary(text, text),
         fc.constantFrom("=", ":", " = ", "\t:  "),

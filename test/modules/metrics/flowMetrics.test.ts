@@ -63,10 +63,13 @@ describe("a flow's metrics", () => {
   it.effect("include only the groups of the last pass", () =>
     isolated(Effect.scoped(Effect.gen(function*() {
       const m = yield* makeFlowMetrics("f", "share")
-      const groups = Effect.map(prometheusText, (text) =>
-        seriesIn(text).filter((line) =>
-          line.startsWith("onceover_group_")
-        ).map((line) => line.replace(/flow="f",?|,flow="f"/, "")).toSorted())
+      const groups = Effect.map(
+        prometheusText,
+        (text) =>
+          seriesIn(text).filter((line) => line.startsWith("onceover_group_")).map((line) =>
+            line.replace(/flow="f",?|,flow="f"/, "")
+          ).toSorted()
+      )
       m.groups([
         { group: "a", partitions: new Map([["synced", 2], ["active", 1]]), behind: 7 },
         { group: "b", partitions: new Map([["failed", 1]]), behind: 0 }
@@ -185,10 +188,13 @@ describe("a flow's metrics", () => {
       const text = yield* prometheusText
       const isKept = (name: string) => !name.endsWith(" gauge") || name === "onceover_flow_running gauge"
       assert.deepStrictEqual(namesIn(text), expected("share").filter(isKept))
-      assert.includeMembers([...seriesIn(text)], [
-        "onceover_flow_running{flow=\"f\"} 0",
-        "onceover_records_mirrored_total{flow=\"f\",topic=\"east.orders\",partition=\"3\"} 10"
-      ])
+      assert.includeMembers(
+        [...seriesIn(text)],
+        [
+          "onceover_flow_running{flow=\"f\"} 0",
+          "onceover_records_mirrored_total{flow=\"f\",topic=\"east.orders\",partition=\"3\"} 10"
+        ]
+      )
     })))
 
   it.effect("start from 0 when the flow starts again, without the topics of its last run", () =>

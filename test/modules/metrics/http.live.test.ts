@@ -65,8 +65,10 @@ describe("the HTTP server", () => {
         })
         const request = (path: string, host: string) =>
           Effect.callback<number | undefined>((resume) => {
-            httpGet({ host: "127.0.0.1", port, path, headers: { host } }, (response) =>
-              resume(Effect.succeed(response.resume().statusCode)))
+            httpGet(
+              { host: "127.0.0.1", port, path, headers: { host } },
+              (response) => resume(Effect.succeed(response.resume().statusCode))
+            )
           })
         for (const host of ["shop.example:8080", "localhost.shop.example", "127.0.0.1.shop.example.", "a b"]) {
           for (const path of ["/", "/status", "/history", "/metrics", "/health/ready"]) {

@@ -149,10 +149,12 @@ describe("OpenTelemetry export", () => {
       const { requests, url } = yield* collector()
       const at = { OTEL_EXPORTER_OTLP_ENDPOINT: url }
       for (
-        const env of [{}, { ...at, OTEL_METRICS_EXPORTER: "none" }, { ...at, OTEL_SDK_DISABLED: "true" }, {
-          ...at,
-          OTEL_METRICS_EXPORTER: "prometheus"
-        }]
+        const env of [
+          {},
+          { ...at, OTEL_METRICS_EXPORTER: "none" },
+          { ...at, OTEL_SDK_DISABLED: "true" },
+          { ...at, OTEL_METRICS_EXPORTER: "prometheus" }
+        ]
       ) assert.isNull(yield* exported(env))
       assert.lengthOf(requests, 0)
     })))

@@ -45,43 +45,31 @@ describe("a plot's scale", () => {
 
 describe("number formats", () => {
   it("distinguish a low rate from zero", () => {
-    assert.deepStrictEqual([rate(0), rate(0.25), rate(9.4), rate(12.4), rate(37_112.3)], [
-      "0",
-      "0.25",
-      "9.4",
-      "12",
-      "37,112"
-    ])
+    assert.deepStrictEqual(
+      [rate(0), rate(0.25), rate(9.4), rate(12.4), rate(37_112.3)],
+      ["0", "0.25", "9.4", "12", "37,112"]
+    )
   })
   it("show null as unknown", () => {
     assert.deepStrictEqual([count(null), brief(null), bytes(null), latency(null)], Array(4).fill("unknown"))
   })
   it("choose a suitable unit", () => {
-    assert.deepStrictEqual([bytes(0), bytes(999), bytes(999_600), bytes(1_500), bytes(4.2e13)], [
-      "0 B",
-      "999 B",
-      "1.0 MB",
-      "1.5 kB",
-      "42 TB"
-    ])
-    assert.deepStrictEqual([latency(0), latency(0.02), latency(1.31), latency(902)], [
-      "1 ms",
-      "20 ms",
-      "1.3 s",
-      "15 min"
-    ])
-    assert.deepStrictEqual([span(-1), span(59), span(60), span(4_000), span(200_000)], [
-      "0 s",
-      "59 s",
-      "1 min",
-      "1 h 6 min",
-      "2 d 7 h"
-    ])
-    assert.deepStrictEqual([counted(1, "flow"), counted(0, "flow"), counted(1_200, "partition")], [
-      "1 flow",
-      "0 flows",
-      "1,200 partitions"
-    ])
+    assert.deepStrictEqual(
+      [bytes(0), bytes(999), bytes(999_600), bytes(1_500), bytes(4.2e13)],
+      ["0 B", "999 B", "1.0 MB", "1.5 kB", "42 TB"]
+    )
+    assert.deepStrictEqual(
+      [latency(0), latency(0.02), latency(1.31), latency(902)],
+      ["1 ms", "20 ms", "1.3 s", "15 min"]
+    )
+    assert.deepStrictEqual(
+      [span(-1), span(59), span(60), span(4_000), span(200_000)],
+      ["0 s", "59 s", "1 min", "1 h 6 min", "2 d 7 h"]
+    )
+    assert.deepStrictEqual(
+      [counted(1, "flow"), counted(0, "flow"), counted(1_200, "partition")],
+      ["1 flow", "0 flows", "1,200 partitions"]
+    )
   })
 })
 

@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { makeUnitWithoutOutput } from "../../../src/mirror/copy/copyUnit.ts"
 import type { Delivery, OffsetAck } from "../../../src/mirror/sources/delivery.ts"
 import { groupByDelivery, LaneTransaction } from "../../../src/mirror/laneTransaction.ts"
@@ -24,10 +24,10 @@ describe("a transaction's acknowledgements", () => {
     assert.deepStrictEqual(txn.completed.map(({ acks }) => acks), [[accept(0, 8)]])
   })
 
-  it("keep each offset's type, and keep duplicates", () => {
+  it("keep each offset's type, and keep duplicates", async () => {
     const ack = fc.tuple(fc.nat(15), fc.nat(3), fc.constantFrom("accept", "reject"))
       .map(([first, more, type]): OffsetAck => ({ first, last: first + more, type }))
-    fc.assert(fc.property(fc.array(ack), (given) => {
+    await fc.assert(fc.property(fc.array(ack), (given) => {
       const found = groupByDelivery(given.map((said) => part(one, said))).flatMap(([, acks]) => acks)
       assert.deepStrictEqual(offsetsOf(found).sort(), offsetsOf(given).sort())
     }))

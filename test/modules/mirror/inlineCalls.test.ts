@@ -1,5 +1,5 @@
 import type { Clock } from "effect"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { setImmediate as nextTurn } from "node:timers/promises"
 import { assert, describe, it } from "vitest"
 import { splitBatches } from "../../../src/kafka/wire/batch/recordBatch.ts"
@@ -41,10 +41,10 @@ const setUp = (count: number, apply: ApplyStep, callMs = 0) => {
 }
 
 describe("a lane calls a transform while it copies", () => {
-  it.each<[string, ApplyStep]>([["is synchronous", (record) => record], [
-    "waits for nothing",
-    async (record) => record
-  ]])(
+  it.each<[string, ApplyStep]>([
+    ["is synchronous", (record) => record],
+    ["waits for nothing", async (record) => record]
+  ])(
     "if that %s",
     async (_, apply) => {
       const { called, copyFrom } = setUp(10, apply)
@@ -60,12 +60,10 @@ describe("a lane calls a transform while it copies", () => {
       return record
     })
     const first = await copyFrom(0)
-    assert.deepStrictEqual([formatCopied(first), first.stoppedAt, called, calls.isIdle], [
-      "0-3",
-      4,
-      listOffsets(5),
-      false
-    ])
+    assert.deepStrictEqual(
+      [formatCopied(first), first.stoppedAt, called, calls.isIdle],
+      ["0-3", 4, listOffsets(5), false]
+    )
     response.resolve()
     await untilIdle()
     assert.strictEqual(formatCopied(await copyFrom(4)), "4-9")
@@ -148,7 +146,7 @@ it("calls that move between the copy and the background give the result of one c
   })
   const codecs = fc.constantFrom("none" as const, "lz4" as const, "zstd" as const)
   const batches = fc.array(fc.array(drawn, { minLength: 1, maxLength: 8 }), { minLength: 1, maxLength: 4 })
-  const property = fc.asyncProperty(batches, codecs, fc.constantFrom(1, 4), async (all, codec, concurrency) => {
+  const property = fc.property(batches, codecs, fc.constantFrom(1, 4), async (all, codec, concurrency) => {
     let end = 0
     const stored = all.map((batch) =>
       batch.flatMap(({ behaviour, isCompacted, padding }) => {

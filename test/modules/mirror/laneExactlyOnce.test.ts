@@ -101,17 +101,30 @@ describe("records in another lane's open transaction", () => {
     const range = { topic: "orders", topicId: three().topicId, partition: 0, first: 0, last: 2 }
     const triage: Triage = { done: [at(range, 0, 0)], wait: [at(range, 1, 1)], ours: [at(range, 2, 2)] }
     const ordered = splitByTriage(three(), triage, true)
-    assert.deepStrictEqual([ordered.done, ordered.wait?.ranges, ordered.ours], [[{ first: 0, last: 0 }], [{
-      first: 1,
-      last: 2,
-      deliveryCount: 1
-    }], null])
+    assert.deepStrictEqual(
+      [ordered.done, ordered.wait?.ranges, ordered.ours],
+      [
+        [{ first: 0, last: 0 }],
+        [{
+          first: 1,
+          last: 2,
+          deliveryCount: 1
+        }],
+        null
+      ]
+    )
     const free = splitByTriage(three(), triage, false)
-    assert.deepStrictEqual([free.wait?.ranges, free.ours?.ranges], [[{ first: 1, last: 1, deliveryCount: 1 }], [{
-      first: 2,
-      last: 2,
-      deliveryCount: 1
-    }]])
+    assert.deepStrictEqual(
+      [free.wait?.ranges, free.ours?.ranges],
+      [
+        [{ first: 1, last: 1, deliveryCount: 1 }],
+        [{
+          first: 2,
+          last: 2,
+          deliveryCount: 1
+        }]
+      ]
+    )
   })
 })
 

@@ -1,7 +1,7 @@
 /** A lane's buffers are reused, but never while their contents may still be sent. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { deliveredBatches } from "../../../src/mirror/sources/delivery.ts"
 import type { MirrorRecord } from "../../../src/mirror/transforms/transform.ts"
 import { Hold } from "../../../src/share/acquiredRecords.ts"
@@ -190,8 +190,8 @@ describe("the buffers of fetch responses", () => {
   })
 
   it.effect("are never reused while needed, under any mix of rejections, aborts and undecided entries", () =>
-    Effect.forEach(fc.sample(plans, { numRuns: 20, seed: 7 }), (plan) =>
-      Effect.gen(function*() {
+    Effect.gen(function*() {
+      for (const plan of yield* Effect.promise(() => fc.sample(plans, { numRuns: 20, seed: 7 }))) {
         const wanted: Array<string> = []
         const ends = new Map<number, number>()
         const given = plan.answers.map((partitions) =>
@@ -244,5 +244,6 @@ describe("the buffers of fetch responses", () => {
           [...new Set(all.map((one = "") => `${one.trimEnd()} of ${one.length}`))].toSorted()
         assert.deepStrictEqual(short(values(world)), short(wanted), JSON.stringify(plan))
         assert.isTrue(given.every(({ memory }) => memory.length === 0 || !bufferPool.owns(memory.buffer)))
-      }), { discard: true }))
+      }
+    }))
 })

@@ -116,9 +116,10 @@ describe.each(["plain", "pipelined"] as const)("a transaction of a %s binding", 
 
   it.effect("does not cover offsets that the source knows another lane has processed", () =>
     Effect.gen(function*() {
-      const commits = yield* listCommits({ deliveries: [[deliveryOf(0, 1, 2)]] }, {
-        doneElsewhere: () => between(0, 2)
-      })
+      const commits = yield* listCommits(
+        { deliveries: [[deliveryOf(0, 1, 2)]] },
+        { doneElsewhere: () => between(0, 2) }
+      )
       assert.deepStrictEqual(commits, ["v2 covers 2"])
     }))
 

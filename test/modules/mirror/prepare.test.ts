@@ -22,16 +22,22 @@ describe.each(
   ] as const
 )("in $mode mode, the work is $work if offset 0", ({ mode, queued, work }) => {
   it.effect.each<[string, Partial<LaneOptions<never>>, Partial<WorldOptions>?, object?]>([
-    ["is routed to a topic that the target lacks", {
-      ensureOutput: (topic) => Effect.succeed(topic === "routed" ? "denied" : null)
-    }, { transforms: ROUTE_FIRST }],
+    [
+      "is routed to a topic that the target lacks",
+      { ensureOutput: (topic) => Effect.succeed(topic === "routed" ? "denied" : null) },
+      { transforms: ROUTE_FIRST }
+    ],
     ["is not admitted yet", { admit: ({ ranges }) => ranges[0].first === 0 ? { reason: "not yet" } : null }],
-    ["is in another open transaction", {}, {
-      triage: (ranges) =>
-        Effect.succeed(
-          ranges[0].first === 0 ? { done: [], wait: ranges, ours: [] } : { done: [], wait: [], ours: ranges }
-        )
-    }],
+    [
+      "is in another open transaction",
+      {},
+      {
+        triage: (ranges) =>
+          Effect.succeed(
+            ranges[0].first === 0 ? { done: [], wait: ranges, ours: [] } : { done: [], wait: [], ours: ranges }
+          )
+      }
+    ],
     ["has no readable batch", {}, {}, { batches: [], unreadable: "truncated" }]
   ])("%s", ([, parts, options, damage]) =>
     Effect.gen(function*() {

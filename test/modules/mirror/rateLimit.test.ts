@@ -134,13 +134,16 @@ describe("a lane that waits for the limit", () => {
       let fetched = 0
       const pollWithin = (ms: number) =>
         Effect.tap(base.pollWithin!(ms), (polled) => Effect.sync(() => fetched += 10_000 * polled.length))
-      const source = yield* withTurns({ ...base, poll: pollWithin(0), pollWithin }, {
-        turns: new TopicTurns(limit),
-        budget: { limit: () => ({ bytes: limit.transactionBytes, splitsBatches: true }) },
-        maxBytes,
-        topicCount: () => 2,
-        partitionCount: () => pausable
-      })
+      const source = yield* withTurns(
+        { ...base, poll: pollWithin(0), pollWithin },
+        {
+          turns: new TopicTurns(limit),
+          budget: { limit: () => ({ bytes: limit.transactionBytes, splitsBatches: true }) },
+          maxBytes,
+          topicCount: () => 2,
+          partitionCount: () => pausable
+        }
+      )
       for (let n = 0; n < 100; n++) {
         yield* Effect.all([source.poll, TestClock.adjust(50)], { concurrency: 2 })
       }

@@ -47,7 +47,7 @@ const untilWaiting = (world: FlowWorld) =>
       world.east.sharePartition("flow", "t", 0)?.records.some(({ offset, state }) =>
         offset === 3 && state === "acquired"
       )
-        === true
+      === true
   )
 
 describe("ordering: partition", () => {

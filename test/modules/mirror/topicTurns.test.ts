@@ -57,14 +57,17 @@ describe("a lane that waits for the rate limit", () => {
     const owned = [...topics].map((topic) => ({ ...RECORD, topic }))
     const { log, parts } = makeWorld({ deliveries: [[...owned]], owns: (one) => owned.includes(one) })
     const pollWithin = (ms: number) => Effect.as(Effect.sync(() => log.push(`poll ${ms}`)), [])
-    const source = yield* withTurns({ ...parts.source, pollWithin }, {
-      turns: makeTurns(),
-      budget: { limit: () => assert.fail("the lane may not write yet") },
-      maxBytes: Infinity,
-      topicCount: () => 2,
-      partitionCount: () => 1,
-      ...options
-    })
+    const source = yield* withTurns(
+      { ...parts.source, pollWithin },
+      {
+        turns: makeTurns(),
+        budget: { limit: () => assert.fail("the lane may not write yet") },
+        maxBytes: Infinity,
+        topicCount: () => 2,
+        partitionCount: () => 1,
+        ...options
+      }
+    )
     yield* source.poll
     return { log, owned, source }
   })

@@ -31,17 +31,18 @@ describe("a topic that was deleted on the source", () => {
           world.append(topic, 0, "a")
         }
         yield* world.run
-        yield* world.until("both records", () =>
-          ["orders", "daily"].every((one) => world.values(`east.${one}`).length > 0))
+        yield* world.until(
+          "both records",
+          () => ["orders", "daily"].every((one) => world.values(`east.${one}`).length > 0)
+        )
         yield* removeTopic(world.east, "daily")
-        yield* world.until("it is missed", () =>
-          world.lines.some((line) =>
-            line.includes("topic daily no longer exists")
-          ))
+        yield* world.until(
+          "it is missed",
+          () => world.lines.some((line) => line.includes("topic daily no longer exists"))
+        )
         const before = asked.length
         // The check for hanging transactions also requests the ledger topic.
-        const hanging = () =>
-          asked.slice(before).filter((text) => text.includes("__onceover_ledger_"))
+        const hanging = () => asked.slice(before).filter((text) => text.includes("__onceover_ledger_"))
         // Each check sends several requests, and one may be in flight.
         yield* world.until("more looks", () => asked.length > before + 20 && hanging().length > 2)
         // Group sync requests last stable offsets. The failover check, which does cover deleted topics, requests other ones.

@@ -1,6 +1,6 @@
 /** Compares a map whose old runs are in history blocks with one that keeps every run. */
 import { Effect } from "effect"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { assert, describe, it } from "vitest"
 import { archiveOldRuns, findLinkedOffsets } from "../../../src/offsets/archiving.ts"
 import { findRuns, listBounds } from "../../../src/offsets/bounds.ts"
@@ -112,8 +112,8 @@ const mirror = ({ recreates, replayFrom, transactions: all }: History) => {
 const RUNS = { seed: 1, numRuns: 60 }
 
 describe("a map with a tiny budget", () => {
-  it("translates as an unbounded one does, in both directions", () => {
-    fc.assert(
+  it("translates as an unbounded one does, in both directions", async () => {
+    await fc.assert(
       fc.property(histories, fc.nat(40), (history, logStart) => {
         const { sourceEnd, targetEnd, tiny, unbounded } = mirror(history)
         const records = toSourceRanges(unbounded.runs.all)
@@ -136,8 +136,8 @@ describe("a map with a tiny budget", () => {
     )
   })
 
-  it("gives an earlier offset where a block is lost, with an upper bound of the records read again", () => {
-    fc.assert(
+  it("gives an earlier offset where a block is lost, with an upper bound of the records read again", async () => {
+    await fc.assert(
       fc.property(histories, fc.array(fc.nat(15), { minLength: 1 }), (history, lost) => {
         const { sourceEnd, targetEnd, tiny, unbounded } = mirror(history)
         for (const offset of lost) tiny.history.blocks[offset] = null

@@ -1,5 +1,5 @@
 import { assert, it } from "@effect/vitest"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import type { WrittenBatch } from "../../../src/mirror/laneTransaction.ts"
 import { buildMapRecord } from "../../../src/offsets/laneRecords.ts"
 
@@ -16,8 +16,8 @@ const batch = fc.record({
   isPlaced: mostly(true, false)
 })
 
-it("the map record of whole batches equals the one built record by record", () => {
-  fc.assert(
+it("the map record of whole batches equals the one built record by record", async () => {
+  await fc.assert(
     fc.property(fc.array(batch), (batches) => {
       const whole: Array<WrittenBatch> = []
       const listed: Array<WrittenBatch> = []

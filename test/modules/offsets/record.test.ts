@@ -1,6 +1,6 @@
 /** The stored format of map records: its bytes never change, and unknown formats give a clear error. */
 import { assert, describe, it } from "vitest"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { decodeMapRecord, encodeMapRecord, type MapRecord } from "../../../src/offsets/record.ts"
 import { snapshotRecords } from "../../../src/offsets/splitRecords.ts"
 import { OffsetMap } from "../../../src/offsets/offsetMap.ts"
@@ -61,8 +61,8 @@ describe("a map record", () => {
     assert.deepStrictEqual(decodeMapRecord(encodeMapRecord(note)), note)
   })
 
-  it("decodes to what was encoded", () => {
-    fc.assert(fc.property(arbitrary, (any) => assert.deepStrictEqual(decodeMapRecord(encodeMapRecord(any)), any)))
+  it("decodes to what was encoded", async () => {
+    await fc.assert(fc.property(arbitrary, (any) => assert.deepStrictEqual(decodeMapRecord(encodeMapRecord(any)), any)))
   })
 
   it("with a negative target offset is rejected", () => {
@@ -78,8 +78,8 @@ describe("a map record", () => {
     assert.throws(() => decodeMapRecord(encodeMapRecord(note).subarray(0, 20)))
   })
 
-  it("survives repeated compaction of the map", () => {
-    fc.assert(fc.property(fc.array(arbitrary, { maxLength: 5 }), (notes) => {
+  it("survives repeated compaction of the map", async () => {
+    await fc.assert(fc.property(fc.array(arbitrary, { maxLength: 5 }), (notes) => {
       const map = new OffsetMap("c")
       for (const one of notes) map.add({ ...one, clusterId: "c" })
       const again = new OffsetMap("c")

@@ -35,8 +35,10 @@ const begun = (...settings: Parameters<typeof makeFlowWorld>) =>
     world.east.createTopic("orders")
     world.append("orders", 0, "a")
     yield* world.run
-    yield* world.until("the first record", () =>
-      world.west.state.topics.has("east.orders") && readable(world).includes("a"))
+    yield* world.until(
+      "the first record",
+      () => world.west.state.topics.has("east.orders") && readable(world).includes("a")
+    )
     return world
   })
 
@@ -111,8 +113,10 @@ describe("map records that the target rejects while the flow runs", () => {
   itVirtual("do not make an at-least-once flow write a record at every restart", () =>
     Effect.gen(function*() {
       const world = yield* rejectUnderAtLeastOnce("consumer")
-      yield* world.until("the task's problem", () =>
-        world.lines.some((line) => /^Warn group offsets are not synced.*without an offset map/.test(line)))
+      yield* world.until(
+        "the task's problem",
+        () => world.lines.some((line) => /^Warn group offsets are not synced.*without an offset map/.test(line))
+      )
       yield* mirrored(world, "c")
       assert.isAtMost(countCopies(world, "b"), 2)
     }))

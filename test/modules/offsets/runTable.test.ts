@@ -1,21 +1,21 @@
 /** Compares RunTable's packed storage with a plain array of runs. */
 import { assert, describe, it } from "vitest"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { sourceEndOf, exactRun, looseRun, openRun, type Run } from "../../../src/offsets/run.ts"
 import { RunTable } from "../../../src/offsets/runTable.ts"
 
 /** Builds a run, given the lowest source offset that it may have. */
 type Made = (from: number) => Run
 
-const target = fc.oneof({ weight: 9, arbitrary: fc.integer({ min: 5e9, max: 5e9 + 1e6 }) }, {
-  weight: 1,
-  arbitrary: fc.constantFrom(0, 2 ** 50)
-})
+const target = fc.oneof(
+  { weight: 9, arbitrary: fc.integer({ min: 5e9, max: 5e9 + 1e6 }) },
+  { weight: 1, arbitrary: fc.constantFrom(0, 2 ** 50) }
+)
 const gap = fc.constantFrom(0, 0, 0, 1, 2, 2 ** 33)
-const count = fc.oneof({ weight: 9, arbitrary: fc.integer({ min: 1, max: 1_000 }) }, {
-  weight: 1,
-  arbitrary: fc.constant(2 ** 33)
-})
+const count = fc.oneof(
+  { weight: 9, arbitrary: fc.integer({ min: 1, max: 1_000 }) },
+  { weight: 1, arbitrary: fc.constant(2 ** 33) }
+)
 const made: fc.Arbitrary<Made> = fc.record({ gap, count, target, kind: fc.nat(9) }).map(
   ({ count, gap, kind, target }) => (from) =>
     kind === 0
@@ -45,8 +45,8 @@ const lowestTarget = (runs: ReadonlyArray<Run>): number | null =>
   runs.reduce<number | null>((least, run) => Math.min(least ?? run.target, run.target), null)
 
 describe("a run table", () => {
-  it("holds the same runs as an array, whether few or many, dense or sparse", () => {
-    fc.assert(
+  it("holds the same runs as an array, whether few or many, dense or sparse", async () => {
+    await fc.assert(
       fc.property(fc.array(change, { maxLength: 6, size: "max" }), (changes) => {
         const table = new RunTable()
         let list: ReadonlyArray<Run> = []

@@ -1,6 +1,6 @@
 /** Compares a partition's runs with a table that has one row per record. */
 import { assert, describe, it } from "vitest"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { exactRun, looseRun, type Run } from "../../../src/offsets/run.ts"
 import { getMapBudget, planMerges } from "../../../src/offsets/merging.ts"
 import { MAX_BLOCK_RUNS } from "../../../src/offsets/runBlock.ts"
@@ -69,8 +69,8 @@ describe("a list of runs", () => {
   )
   const lists = fc.array(fc.oneof(exact, exact, loose), { maxLength: 20 })
 
-  it("gives the same map as its runs do one by one, whether it is sorted or not", () => {
-    fc.assert(fc.property(lists, lists, fc.boolean(), (old, list, isSorted) => {
+  it("gives the same map as its runs do one by one, whether it is sorted or not", async () => {
+    await fc.assert(fc.property(lists, lists, fc.boolean(), (old, list, isSorted) => {
       const added = isSorted ? runs(...list).all : list
       const made = runs(...old)
       made.addAll(added)
@@ -91,8 +91,8 @@ describe("a list of runs", () => {
 })
 
 describe("the runs of a partition", () => {
-  it("give the same results as a per-record table, in any order and with repeats", () => {
-    fc.assert(fc.property(fc.array(exact, { maxLength: 20 }), (added) => {
+  it("give the same results as a per-record table, in any order and with repeats", async () => {
+    await fc.assert(fc.property(fc.array(exact, { maxLength: 20 }), (added) => {
       const made = runs(...added)
       const table = new Table()
       for (const run of added) table.add(run)
@@ -109,8 +109,8 @@ describe("the runs of a partition", () => {
     }))
   })
 
-  it("can be inverted if each record has one target offset", () => {
-    fc.assert(fc.property(mirrored, (added) => {
+  it("can be inverted if each record has one target offset", async () => {
+    await fc.assert(fc.property(mirrored, (added) => {
       const table = new Table()
       for (const run of added) table.add(run)
       const { inverse } = runs(...added)
@@ -123,8 +123,8 @@ describe("the runs of a partition", () => {
     assert.strictEqual(runs(exactRun(0, 5, 0), exactRun(5, 5, 6)).size, 2)
   })
 
-  it("never give too high an offset after merging, and stay exact where not merged", () => {
-    fc.assert(
+  it("never give too high an offset after merging, and stay exact where not merged", async () => {
+    await fc.assert(
       fc.property(mirrored, fc.integer({ min: 1, max: 10 }), fc.integer({ min: 2, max: 5 }), (added, limit, each) => {
         const made = runs(...added)
         const truth = runs(...added)
@@ -157,8 +157,8 @@ describe("the runs of a partition", () => {
     assert.deepStrictEqual(made.all, [exactRun(0, 10, 60), exactRun(10, 20, 100)])
   })
 
-  it("count the records that a consumer rereads from the translated offset", () => {
-    fc.assert(fc.property(mirrored, fc.nat(300), (added, position) => {
+  it("count the records that a consumer rereads from the translated offset", async () => {
+    await fc.assert(fc.property(mirrored, fc.nat(300), (added, position) => {
       const made = runs(...added)
       const offset = made.from(position)?.offset ?? 0
       const before = Array.from({ length: position }, (_, source) => made.exactOffset(source))
@@ -169,8 +169,8 @@ describe("the runs of a partition", () => {
     assert.strictEqual(runs(exactRun(0, 10, 20), exactRun(10, 10, 0)).countRereads(13, 3), 10)
   })
 
-  it("drop exactly the records that both clusters have deleted, except the last one", () => {
-    fc.assert(fc.property(mirrored, fc.nat(150), (added, gone) => {
+  it("drop exactly the records that both clusters have deleted, except the last one", async () => {
+    await fc.assert(fc.property(mirrored, fc.nat(150), (added, gone) => {
       const made = runs(...added)
       made.pruneBelow(gone, Infinity)
       const truth = runs(...added)
@@ -180,8 +180,8 @@ describe("the runs of a partition", () => {
     }))
   })
 
-  it("stay exact for the records that only the target retains", () => {
-    fc.assert(fc.property(mirrored, fc.nat(150), fc.nat(150), (added, gone, targetStart) => {
+  it("stay exact for the records that only the target retains", async () => {
+    await fc.assert(fc.property(mirrored, fc.nat(150), fc.nat(150), (added, gone, targetStart) => {
       const made = runs(...added)
       const truth = runs(...added)
       made.pruneBelow(gone, targetStart)

@@ -3,7 +3,7 @@
  * offset sees every record that it had not consumed. If the map is complete and order was preserved, it sees no other.
  */
 import { assert, describe, it } from "vitest"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import type { Output } from "../../../src/mirror/copy/copyUnit.ts"
 import { findFloor, type FloorRule, FloorTracker } from "../../../src/offsets/lowerBounds.ts"
 import type { WrittenBatch } from "../../../src/mirror/laneTransaction.ts"
@@ -140,8 +140,8 @@ describe("a translated position", () => {
   const again = (world: World, position: number, offset: number): ReadonlyArray<number> =>
     [...world.targets].filter(([record, at]) => record < position && at >= offset).map(([record]) => record)
 
-  it("skips no record, for any write order and however much of the map was read", () => {
-    fc.assert(
+  it("skips no record, for any write order and however much of the map was read", async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 14 }), fc.boolean(), fc.nat(14), (steps, ordered, cut) => {
         const world = mirror(steps, ordered, true)
         const seen = Math.min(cut, world.notes.length)
@@ -154,8 +154,8 @@ describe("a translated position", () => {
     )
   })
 
-  it("skips no record without transactions if order is preserved", () => {
-    fc.assert(
+  it("skips no record without transactions if order is preserved", async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 14 }), fc.nat(14), (steps, cut) => {
         const world = mirror(steps, true, false)
         for (let position = 0; position <= world.sourceEnd + 1; position++) {
@@ -167,9 +167,9 @@ describe("a translated position", () => {
     )
   })
 
-  it("skips no record after the target was recreated, even if it was mirrored to again", () => {
+  it("skips no record after the target was recreated, even if it was mirrored to again", async () => {
     const many = fc.array(step, { maxLength: 10 })
-    fc.assert(
+    await fc.assert(
       fc.property(many, many, fc.boolean(), fc.boolean(), fc.nat(20), (old, steps, ordered, markers, again) => {
         const gone = mirror(old, ordered, markers)
         const told = steps.map((one) => ({ ...one, silent: false }))
@@ -186,8 +186,8 @@ describe("a translated position", () => {
     )
   })
 
-  it("skips no record that the target retains longer than the source", () => {
-    fc.assert(
+  it("skips no record that the target retains longer than the source", async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 14 }), fc.boolean(), fc.nat(60), (steps, ordered, start) => {
         const world = mirror(steps, ordered, true)
         const rule = ordered ? "order" : "transactions"
@@ -200,12 +200,12 @@ describe("a translated position", () => {
     )
   })
 
-  it("skips no record if order is preserved, even if some were mirrored without the map", () => {
-    fc.assert(
+  it("skips no record if order is preserved, even if some were mirrored without the map", async () => {
+    await fc.assert(
       fc.property(
         fc.array(step, { maxLength: 14 }),
         fc.boolean(),
-        fc.infiniteStream(fc.boolean()),
+        fc.iterator(fc.boolean()),
         (steps, markers, noted) => {
           const world = mirror(steps, true, markers)
           const notes = world.notes.filter(() => noted.next().value)
@@ -220,7 +220,7 @@ describe("a translated position", () => {
     )
   })
 
-  it("is exact if order is preserved and the brokers returned every offset", () => {
+  it("is exact if order is preserved and the brokers returned every offset", async () => {
     const steps = fc.array(
       fc.record({
         ...{
@@ -235,7 +235,7 @@ describe("a translated position", () => {
       }),
       { maxLength: 14 }
     )
-    fc.assert(
+    await fc.assert(
       fc.property(steps, fc.boolean(), (made, markers) => {
         const world = mirror(made, true, markers)
         for (let position = 0; position <= world.sourceEnd + 1; position++) {
@@ -249,8 +249,8 @@ describe("a translated position", () => {
     )
   })
 
-  it("translates back to a source offset that skips no record", () => {
-    fc.assert(
+  it("translates back to a source offset that skips no record", async () => {
+    await fc.assert(
       fc.property(
         fc.array(step, { maxLength: 12 }),
         fc.boolean(),

@@ -85,9 +85,11 @@ it.live("requests shrink until they arrive within request.timeout.ms", () =>
 
 it.live("a record that fits no request blocks its own partition only", () =>
   Effect.gen(function*() {
-    const world = yield* makeFlowWorld({ "producer.override.retry.backoff.max.ms": 100 }, {}, {
-      maxRequestBytes: 100_000
-    })
+    const world = yield* makeFlowWorld(
+      { "producer.override.retry.backoff.max.ms": 100 },
+      {},
+      { maxRequestBytes: 100_000 }
+    )
     world.east.createTopic("orders", { partitions: 2 })
     world.append("orders", 0, "x".repeat(120_000))
     yield* world.run

@@ -146,11 +146,15 @@ it.live.each([
     Effect.gen(function*() {
       let executed = 0
       const keys = { ordering: "none", "exactly.once.bindings": bindings, "exactly.once.fallback": "at-least-once" }
-      const flow = yield* startFlow(SHARE_VERSION, keys, ({ driver }) =>
-        driver.engine.setHandler(handler(laterDraft, () => {
-          executed++
-          return { errorCode: 0 }
-        })))
+      const flow = yield* startFlow(
+        SHARE_VERSION,
+        keys,
+        ({ driver }) =>
+          driver.engine.setHandler(handler(laterDraft, () => {
+            executed++
+            return { errorCode: 0 }
+          }))
+      )
       yield* flow.mirrored(10)
       assert.deepStrictEqual(flow.copied().toSorted(), record(0, 10))
       assert.match(flow.lines.join("\n"), outcome)

@@ -105,8 +105,11 @@ describe("records that inherit the provenance header", () => {
       yield* world.runAs(BACK, ONCE)
 
       const summarize = (...others: ReadonlyArray<Plain>) =>
-        Effect.map(world.verify(...others), ({ flows }) =>
-          flows[0]?.partitions.map(({ ambiguous, equal, targetTopic }) => [targetTopic, ambiguous, equal]).toSorted())
+        Effect.map(
+          world.verify(...others),
+          ({ flows }) =>
+            flows[0]?.partitions.map(({ ambiguous, equal, targetTopic }) => [targetTopic, ambiguous, equal]).toSorted()
+        )
       assert.deepStrictEqual(yield* summarize(), [["invoices", 2, false], ["orders", 1, false]])
 
       // A transform of the opposite flow would explain why east has no equal records.

@@ -44,9 +44,11 @@ it.live.each([["a share group", {}], ["a classic group", CLASSIC]] as const)(
   "a flow with %s resumes after all brokers of both clusters have moved",
   ([, flow]) =>
     Effect.scoped(Effect.gen(function*() {
-      const world = yield* makeFlowWorld({ "replication.policy": "identity", ...flow }, {
-        clusterSettings: { east: TIMEOUTS, west: TIMEOUTS }
-      }, { brokers: 3 })
+      const world = yield* makeFlowWorld(
+        { "replication.policy": "identity", ...flow },
+        { clusterSettings: { east: TIMEOUTS, west: TIMEOUTS } },
+        { brokers: 3 }
+      )
       const moves = [yield* relayBrokers(world.east), yield* relayBrokers(world.west)]
       world.east.createTopic("orders", { partitions: 3 })
       const mirror = (values: ReadonlyArray<string>) => {

@@ -53,10 +53,10 @@ describe.concurrent("a coordinator whose topic needs more brokers", () => {
       Effect.gen(function*() {
         const world = yield* makeWorld()
         world[cluster].configure("broker", "", { [config]: "3" })
-        const service = yield* startService({ ...yield* world.config({}), http: null }, {
-          untilCaughtUp: false,
-          waitsForClusters: true
-        })
+        const service = yield* startService(
+          { ...yield* world.config({}), http: null },
+          { untilCaughtUp: false, waitsForClusters: true }
+        )
         const [finding, ...others] = yield* listStoppers(world)
         assert.deepStrictEqual([finding?.code, others], ["coordinator-unavailable", []])
         assert.include(finding?.message, `"${cluster}" has 1 live broker, but ${config} is 3`)
@@ -205,16 +205,20 @@ describe.concurrent("a cluster that offers few APIs", () => {
   ]
   for (
     const [role, cluster, protocol, required, optional] of [
-      ["a source in share mode", "east", "share", [
-        ...READING,
-        "ListGroups",
-        ...sharing,
-        "DescribeConfigs",
-        "IncrementalAlterConfigs"
-      ], []],
-      ["a source in consumer mode", "east", "consumer", [...READING, "ListGroups", "OffsetFetch", "OffsetCommit"], [
-        "ConsumerGroupHeartbeat"
-      ]],
+      [
+        "a source in share mode",
+        "east",
+        "share",
+        [...READING, "ListGroups", ...sharing, "DescribeConfigs", "IncrementalAlterConfigs"],
+        []
+      ],
+      [
+        "a source in consumer mode",
+        "east",
+        "consumer",
+        [...READING, "ListGroups", "OffsetFetch", "OffsetCommit"],
+        ["ConsumerGroupHeartbeat"]
+      ],
       ["a target", "west", "share", [...READING, "InitProducerId", "Produce"], ["CreateTopics"]]
     ] as const
   ) {

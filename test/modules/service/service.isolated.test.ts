@@ -323,10 +323,13 @@ describe("--until-caught-up", () => {
 
   it.effect("restarts a flow that fails, which can still catch up", () =>
     Effect.gen(function*() {
-      const service = yield* start({
-        a: (handle, nth) => nth === 1 ? failing("target down")(handle, nth) : catchesUp(1_000)(handle, nth),
-        b: catchesUp(1_000)
-      }, { untilCaughtUp: true })
+      const service = yield* start(
+        {
+          a: (handle, nth) => nth === 1 ? failing("target down")(handle, nth) : catchesUp(1_000)(handle, nth),
+          b: catchesUp(1_000)
+        },
+        { untilCaughtUp: true }
+      )
       yield* TestClock.adjust("10 seconds")
       assert.isTrue(Exit.isSuccess(yield* Fiber.await(service.fiber)))
     }))

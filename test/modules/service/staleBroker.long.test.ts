@@ -38,10 +38,11 @@ const cutOff = (east: Embedded): void => {
 const makeWorld = Effect.gen(function*() {
   const bootstrap = {}
   const flow = { "group.protocol": "consumer", "sync.group.offsets.enabled": false, topics: ["orders"] }
-  const world = yield* makeFlowWorld(flow, { clusterSettings: { east: bootstrap, west: {} } }, {
-    brokers: 2,
-    kip848: true
-  })
+  const world = yield* makeFlowWorld(
+    flow,
+    { clusterSettings: { east: bootstrap, west: {} } },
+    { brokers: 2, kip848: true }
+  )
   const { east } = world
   Object.assign(bootstrap, { "bootstrap.servers": `127.0.0.1:${east.state.brokers.get(STALE).port}` })
   east.createTopic("orders")

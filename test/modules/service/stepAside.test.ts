@@ -62,16 +62,19 @@ const makeWorld = Effect.gen(function*() {
     const clock = yield* Clock.Clock
     let skippedNanos = 0n
     const monotonicTimeNanosUnsafe = () => clock.monotonicTimeNanosUnsafe() + skippedNanos
-    const stepAside = new StepAside({
-      ...named,
-      processId: instance,
-      instance,
-      clusters: { source: source.wrap(cluster), target: target.wrap(cluster) },
-      election,
-      mayBeUnregistered: Number.isFinite,
-      onAnnouncement: (next) => void (announced = next),
-      onChange: (next) => void (reach = next)
-    }, { ...clock, monotonicTimeNanosUnsafe })
+    const stepAside = new StepAside(
+      {
+        ...named,
+        processId: instance,
+        instance,
+        clusters: { source: source.wrap(cluster), target: target.wrap(cluster) },
+        election,
+        mayBeUnregistered: Number.isFinite,
+        onAnnouncement: (next) => void (announced = next),
+        onChange: (next) => void (reach = next)
+      },
+      { ...clock, monotonicTimeNanosUnsafe }
+    )
     if (!isSilent) yield* Effect.forkIn(stepAside.run, scope)
     leaders.push(election.leads)
     yield* pass(3_000)
@@ -108,10 +111,13 @@ describe("a process that cannot reach a broker", () => {
       assert.isFalse(a.stepAside.mayRejoin())
       assert.deepStrictEqual([a, b].map(({ reach }) => reach().isReachedElsewhere), [true, false])
       // Processes of other releases read these bytes.
-      assert.deepStrictEqual([a.metadata(), b.metadata()], [
-        "{\"instance\":\"a\",\"unreached\":[{\"address\":\"east:1\",\"cause\":\"silent\",\"end\":\"source\"}],\"version\":1,\"confirmed\":[],\"isAside\":true}",
-        "{\"instance\":\"b\",\"unreached\":[],\"version\":0,\"confirmed\":[\"a 1\"],\"isAside\":false}"
-      ])
+      assert.deepStrictEqual(
+        [a.metadata(), b.metadata()],
+        [
+          "{\"instance\":\"a\",\"unreached\":[{\"address\":\"east:1\",\"cause\":\"silent\",\"end\":\"source\"}],\"version\":1,\"confirmed\":[],\"isAside\":true}",
+          "{\"instance\":\"b\",\"unreached\":[],\"version\":0,\"confirmed\":[\"a 1\"],\"isAside\":false}"
+        ]
+      )
       for (const { reach } of [a, b]) {
         const [finding, ...others] = listReachFindings(FLOW, reach())
         assert.match(finding!.message, /instance a\b.* the source "east" at east:1/)

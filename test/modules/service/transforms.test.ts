@@ -15,10 +15,11 @@ const record = (changes: Partial<MirrorRecord> = {}): MirrorRecord => ({
   timestamp: 1_700_000_000_000n,
   key: Buffer.from("k"),
   value: Buffer.from("v"),
-  headers: [{ key: Buffer.from("a"), value: Buffer.from("1") }, { key: Buffer.from("b"), value: null }, {
-    key: Buffer.from("a"),
-    value: Buffer.from("2")
-  }],
+  headers: [
+    { key: Buffer.from("a"), value: Buffer.from("1") },
+    { key: Buffer.from("b"), value: null },
+    { key: Buffer.from("a"), value: Buffer.from("2") }
+  ],
   ...changes
 })
 const spec = (
@@ -78,10 +79,11 @@ describe("built-in transforms", () => {
     assert.deepStrictEqual(headers(await kept([spec("DropHeaders", { headers: "a, c" })])), [["b", null]])
   })
   it("RenameHeader preserves order, duplicates and null values", async () => {
-    assert.deepStrictEqual(headers(await kept([spec("RenameHeader", { renames: "a:z,b:y" })])), [["z", "1"], [
-      "y",
-      null
-    ], ["z", "2"]])
+    assert.deepStrictEqual(headers(await kept([spec("RenameHeader", { renames: "a:z,b:y" })])), [
+      ["z", "1"],
+      ["y", null],
+      ["z", "2"]
+    ])
   })
   it("RegexRouter renames when the whole name matches, with Java's groups", async () => {
     assert.strictEqual(

@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { type AckPart } from "../../../src/share/ack/ackBatches.ts"
 import { HoldTracker, Hold } from "../../../src/share/acquiredRecords.ts"
 import { Lease, BufferPool } from "../../../src/util/bufferPool.ts"
@@ -40,8 +40,8 @@ const operation = fc.record({
 })
 
 describe("a hold", () => {
-  it("tracks each offset as held, being acknowledged or gone under any sequence of operations", () => {
-    fc.assert(fc.property(fc.array(operation, { maxLength: 40 }), (operations) => {
+  it("tracks each offset as held, being acknowledged or gone under any sequence of operations", async () => {
+    await fc.assert(fc.property(fc.array(operation, { maxLength: 40 }), (operations) => {
       const it = hold()
       const held = new Set(Array.from({ length: 100 }, (_, o) => o))
       const underWay: Array<AckPart> = []
@@ -82,11 +82,10 @@ describe("a hold", () => {
   })
 
   it("takes an offset once if an acknowledgement lists it twice", () => {
-    const { missing, taken } = hold().take([{ first: 0, last: 9, type: "accept" }, {
-      first: 5,
-      last: 12,
-      type: "release"
-    }])
+    const { missing, taken } = hold().take([
+      { first: 0, last: 9, type: "accept" },
+      { first: 5, last: 12, type: "release" }
+    ])
     assert.deepStrictEqual(taken, [{ first: 0, last: 9, type: "accept" }, { first: 10, last: 12, type: "release" }])
     assert.deepStrictEqual(missing, [{ first: 5, last: 9, type: "release" }])
   })
@@ -175,11 +174,10 @@ describe("the holds of a session", () => {
     book.add(elsewhere)
     const again = hold({ partition: 0, first: 90, last: 112 })
     assert.deepStrictEqual(book.supersede(again).map(({ ranges }) => ranges), [[{ first: 90, last: 99 }]])
-    assert.deepStrictEqual([before.held, elsewhere.held, again.held], [
-      [{ first: 0, last: 89 }],
-      [{ first: 0, last: 99 }],
-      [{ first: 90, last: 112 }]
-    ])
+    assert.deepStrictEqual(
+      [before.held, elsewhere.held, again.held],
+      [[{ first: 0, last: 89 }], [{ first: 0, last: 99 }], [{ first: 90, last: 112 }]]
+    )
     assert.deepStrictEqual([before.lost, elsewhere.lost], [true, false])
   })
 })

@@ -171,9 +171,13 @@ it.effect("a group whose configs cannot be read gets a warning for each one that
     })
     const { changes, warnings } = yield* prepareGroup({ cluster, groupId: "g", overrides: { [LIMIT]: "3" } })
     assert.deepStrictEqual(changes, [])
-    assertFields(warnings, [{ wanted: "earliest" }, { key: ISOLATION }, { wanted: "3" }, { key: LOCKS }, {
-      key: RENEW
-    }])
+    assertFields(warnings, [
+      { wanted: "earliest" },
+      { key: ISOLATION },
+      { wanted: "3" },
+      { key: LOCKS },
+      { key: RENEW }
+    ])
   }))
 
 it.effect.each([

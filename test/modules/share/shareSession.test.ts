@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { nextEpoch, partitionKey, ShareSession, type TopicIdPartition } from "../../../src/share/shareSession.ts"
 
 const partitions: ReadonlyArray<TopicIdPartition> = ["a", "b"].flatMap((topicId) =>
@@ -40,8 +40,8 @@ class BrokerSide {
 }
 
 describe("a share session", () => {
-  it("agrees with the broker about epoch and partitions after any requests and losses", () => {
-    fc.assert(fc.property(fc.array(op, { maxLength: 30 }), (ops) => {
+  it("agrees with the broker about epoch and partitions after any requests and losses", async () => {
+    await fc.assert(fc.property(fc.array(op, { maxLength: 30 }), (ops) => {
       const session = new ShareSession()
       const broker = new BrokerSide()
       for (const o of ops) {
@@ -63,8 +63,8 @@ describe("a share session", () => {
     }))
   })
 
-  it("without acknowledgements the broker fetches exactly what is wanted", () => {
-    fc.assert(fc.property(fc.array(some, { minLength: 1, maxLength: 10 }), (wants) => {
+  it("without acknowledgements the broker fetches exactly what is wanted", async () => {
+    await fc.assert(fc.property(fc.array(some, { minLength: 1, maxLength: 10 }), (wants) => {
       const session = new ShareSession()
       for (const wanted of wants) {
         session.fetched(session.plan(keyed(wanted), new Set()), [])

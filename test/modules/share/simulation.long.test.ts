@@ -257,14 +257,14 @@ describe("share members on unreliable brokers", () => {
         const source = yield* makeSource([10])
         const consumer = yield* member(source)
         const accept = (got: ReadonlyArray<Acquired>) =>
-          Effect.forEach(got, (a) =>
-            consumer.acknowledge(a, a.ranges.map((r) => ({ first: r.first, last: r.last, type: "accept" }))))
+          Effect.forEach(
+            got,
+            (a) => consumer.acknowledge(a, a.ranges.map((r) => ({ first: r.first, last: r.last, type: "accept" })))
+          )
         yield* accept(yield* consumer.poll({ ...LIMITS, maxRecords: 4 }))
         source.moveLeader(0)
         while (
-          !source.states().every((s) =>
-            s === "acknowledged"
-          )
+          !source.states().every((s) => s === "acknowledged")
         ) yield* accept(yield* consumer.poll(LIMITS))
         assert.deepStrictEqual(source.sessions(), [`${consumer.memberId}:2`])
       })),

@@ -22,13 +22,16 @@ const stand = (
     readonly taken?: ReadonlyArray<string>
   } = {}
 ) =>
-  resolveTargetTopic({ topic: "t", id, base: "east.t" }, {
-    cluster: CLUSTER,
-    policy,
-    identities: readIdentities(known),
-    onTarget: (name) => onTarget.includes(name),
-    taken: (name) => taken.includes(name)
-  })
+  resolveTargetTopic(
+    { topic: "t", id, base: "east.t" },
+    {
+      cluster: CLUSTER,
+      policy,
+      identities: readIdentities(known),
+      onTarget: (name) => onTarget.includes(name),
+      taken: (name) => taken.includes(name)
+    }
+  )
 
 describe("a source topic", () => {
   it("that is new gets its default target name and a control record", () => {
@@ -118,10 +121,12 @@ describe("a recreated topic", () => {
 
 describe("control records", () => {
   it("of an unknown format are ignored", () => {
-    const strange = new Map([["x", "y"], ["[]", ""], ["[\"topic\",\"t\"]", "{}"], [
-      SourceTopicRecord.make(["t", "a"], { suffix: "", cluster: CLUSTER })[0],
-      "{"
-    ]])
+    const strange = new Map([
+      ["x", "y"],
+      ["[]", ""],
+      ["[\"topic\",\"t\"]", "{}"],
+      [SourceTopicRecord.make(["t", "a"], { suffix: "", cluster: CLUSTER })[0], "{"]
+    ])
     assert.strictEqual(readIdentities(strange).size, 0)
   })
 

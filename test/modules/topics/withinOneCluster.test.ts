@@ -12,14 +12,17 @@ const ONCE = { untilCaughtUp: true }
 const makeWorld = Effect.fnUntraced(function*(policy: string, regex: string, replacement: string) {
   const cluster = yield* makeEmbedded({ clusterId: "one", kip848: true })
   const address = { "bootstrap.servers": (yield* serve(cluster)).bootstrap }
-  const world = yield* makeFlowWorld({
-    "replication.policy": policy,
-    "group.protocol": "consumer",
-    transforms: ["rename"],
-    "transforms.rename.type": "RegexRouter",
-    "transforms.rename.regex": regex,
-    "transforms.rename.replacement": replacement
-  }, { clusters: { east: address, west: address } })
+  const world = yield* makeFlowWorld(
+    {
+      "replication.policy": policy,
+      "group.protocol": "consumer",
+      transforms: ["rename"],
+      "transforms.rename.type": "RegexRouter",
+      "transforms.rename.regex": regex,
+      "transforms.rename.replacement": replacement
+    },
+    { clusters: { east: address, west: address } }
+  )
   for (const topic of ["logs", "orders"]) {
     cluster.createTopic(topic)
     cluster.append(topic, 0, [{ value: topic }])

@@ -27,8 +27,10 @@ const makeLane = (respond: (text: string) => ProduceOutcome | null) =>
         })
     }, Effect.void)
     const note = (text: string) =>
-      Effect.flatMap(binding.begin, ({ stage }) =>
-        stage([], [], [{ topic: "notes", partition: 0, bytes: Buffer.from(text) }]))
+      Effect.flatMap(
+        binding.begin,
+        ({ stage }) => stage([], [], [{ topic: "notes", partition: 0, bytes: Buffer.from(text) }])
+      )
     return { note, requests }
   })
 

@@ -76,10 +76,13 @@ describe("the choice of a binding", () => {
     Effect.gen(function*() {
       const candidates = [candidate("ledger", "no"), candidate("at-least-once", null)]
       const choice = yield* choose("exactly-once", "fail", candidates, ["ledger", "at-least-once"])
-      assert.deepStrictEqual([choice.name, choice.effective, choice.reasons], [null, null, [{
-        binding: "ledger",
-        reason: "no"
-      }]])
+      assert.deepStrictEqual(
+        [choice.name, choice.effective, choice.reasons],
+        [null, null, [{
+          binding: "ledger",
+          reason: "no"
+        }]]
+      )
     }))
 
   it.effect("waits for an unreachable cluster instead of choosing a weaker guarantee", () =>

@@ -79,9 +79,10 @@ const worker = (embedded: Embedded, name = ID, memberOf: (real: ShareMember) => 
         memberOf({
           groupId: GROUP,
           memberId: consumer.memberId,
-          memberEpoch: [...embedded.state.shareGroups.get(GROUP)?.members.values() ?? []].find(({ id }) =>
-            id === consumer.memberId
-          )?.epoch ?? 0
+          memberEpoch:
+            [...embedded.state.shareGroups.get(GROUP)?.members.values() ?? []].find(({ id }) =>
+              id === consumer.memberId
+            )?.epoch ?? 0
         })
     })
     yield* binding.start

@@ -1,6 +1,6 @@
 /** User patterns mean the same on every engine, and never block the event loop. */
 import { assert, describe, it } from "@effect/vitest"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { makeBuiltin } from "../../../src/mirror/transforms/builtin.ts"
 import { makePredicate } from "../../../src/mirror/transforms/predicates.ts"
 import { boundedRegex, PatternTimeout } from "../../../src/util/boundedRegex.ts"
@@ -38,7 +38,7 @@ describe("boundedRegex", () => {
     assert.isTrue(regex.test("aaa-prod"))
   })
 
-  it("agrees with JavaScript's engine", () => {
+  it("agrees with JavaScript's engine", async () => {
     const atoms = String
       .raw`a b . \. \w \W \s \d \b \a \pL \u0061 \x61 \1 \- [ab] [^a] [^] [] [[:alpha:]] [\w-.] [\b] ^ $ | a{,2} a{02} (?i:A) (?!a) (?<=a)`
     const piece = fc.tuple(fc.constantFrom(...atoms.split(" ")), fc.constantFrom("", "", "*", "+?", "?", "{1,2}"))
@@ -46,7 +46,7 @@ describe("boundedRegex", () => {
       minLength: 20,
       maxLength: 20
     })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(piece, { minLength: 1, maxLength: 3 }), names, (pieces, all) => {
         const source = `(${
           pieces.map(([atom, repeat]) => /^(\\b|[$^|]|\(\?<.*|.*\})$/.test(atom) ? atom : atom + repeat).join("")

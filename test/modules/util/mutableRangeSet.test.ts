@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { MutableRangeSet } from "../../../src/util/mutableRangeSet.ts"
 import * as Ranges from "../../../src/util/offsetRanges.ts"
 
@@ -11,10 +11,7 @@ const range = fc.tuple(fc.integer({ min: 0, max: 60 }), fc.integer({ min: 0, max
 const many = fc.array(
   fc.tuple(
     fc.integer({ min: 0, max: 6000 }),
-    fc.oneof({ weight: 30, arbitrary: fc.constant(0) }, {
-      weight: 1,
-      arbitrary: fc.integer({ min: 0, max: 4000 })
-    })
+    fc.oneof({ weight: 30, arbitrary: fc.constant(0) }, { weight: 1, arbitrary: fc.integer({ min: 0, max: 4000 }) })
   ).map(([n, more]) => ({ first: 3 * n, last: 3 * n + more })),
   { minLength: 1500, maxLength: 4000 }
 )
@@ -26,16 +23,16 @@ const grown = (ranges: Ranges.RangeSet): MutableRangeSet => {
 }
 
 describe("a mutable range set", () => {
-  it("matches an immutable range set, whatever the order of additions", () => {
-    fc.assert(fc.property(fc.array(range, { maxLength: 30 }), (ranges) => {
+  it("matches an immutable range set, whatever the order of additions", async () => {
+    await fc.assert(fc.property(fc.array(range, { maxLength: 30 }), (ranges) => {
       const expected = Ranges.rangeSet(ranges)
       const set = grown(ranges)
       assert.deepStrictEqual(set.all, expected)
       assert.strictEqual(set.end, expected.at(-1)?.last ?? -1)
     }))
   })
-  it("stores thousands of ranges and intersects them correctly", () => {
-    fc.assert(
+  it("stores thousands of ranges and intersects them correctly", async () => {
+    await fc.assert(
       fc.property(many, fc.array(range, { maxLength: 5 }), fc.integer({ min: 0, max: 15_000 }), (ranges, few, from) => {
         const expected = Ranges.rangeSet(ranges)
         const set = grown(ranges)

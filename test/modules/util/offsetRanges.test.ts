@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import * as Ranges from "../../../src/util/offsetRanges.ts"
 
 const range = fc.tuple(fc.integer({ min: 0, max: 60 }), fc.integer({ min: 0, max: 12 })).map(([first, more]) => ({
@@ -29,29 +29,29 @@ const same = (actual: Ranges.RangeSet, expected: Set<number>): void => {
 }
 
 describe("offset ranges", () => {
-  it("builds a normalized set from any list of ranges", () => {
-    fc.assert(fc.property(ranges, (r) => same(Ranges.rangeSet(r), offsets(r))))
+  it("builds a normalized set from any list of ranges", async () => {
+    await fc.assert(fc.property(ranges, (r) => same(Ranges.rangeSet(r), offsets(r))))
   })
-  it("union, subtract and intersect agree with plain sets", () => {
-    fc.assert(fc.property(set, set, (a, b) => {
+  it("union, subtract and intersect agree with plain sets", async () => {
+    await fc.assert(fc.property(set, set, (a, b) => {
       same(Ranges.union(a, b), both(offsets(a), offsets(b)))
       same(Ranges.subtract(a, b), new Set([...offsets(a)].filter((o) => !offsets(b).has(o))))
       same(Ranges.intersect(a, b), new Set([...offsets(a)].filter((o) => offsets(b).has(o))))
     }))
   })
-  it("adding one range is the union with it", () => {
-    fc.assert(fc.property(set, range, (a, r) => same(Ranges.add(a, r), both(offsets(a), offsets([r])))))
+  it("adding one range is the union with it", async () => {
+    await fc.assert(fc.property(set, range, (a, r) => same(Ranges.add(a, r), both(offsets(a), offsets([r])))))
   })
-  it("contains and overlaps agree with plain sets", () => {
-    fc.assert(fc.property(set, range, (a, r) => {
+  it("contains and overlaps agree with plain sets", async () => {
+    await fc.assert(fc.property(set, range, (a, r) => {
       const all = offsets(a)
       const asked = [...offsets([r])]
       assert.strictEqual(Ranges.contains(a, r.first), all.has(r.first))
       assert.strictEqual(Ranges.overlaps(a, r), asked.some((o) => all.has(o)))
     }))
   })
-  it("equal sets are equal arrays, however they were built", () => {
-    fc.assert(fc.property(ranges, (r) => {
+  it("equal sets are equal arrays, however they were built", async () => {
+    await fc.assert(fc.property(ranges, (r) => {
       const byOne = [...r].reverse().reduce<Ranges.RangeSet>((acc, one) => Ranges.add(acc, one), Ranges.EMPTY)
       assert.deepStrictEqual(byOne, Ranges.rangeSet(r))
     }))

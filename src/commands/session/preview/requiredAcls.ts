@@ -68,13 +68,14 @@ const when = <A>(isNeeded: boolean, ...items: ReadonlyArray<A>): ReadonlyArray<A
 
 const testedIf = (isUsed: boolean, consequence: string): string | null => isUsed ? consequence : null
 
-const requireOf = (client: FlowClient) =>
-(
-  resource: AclRequirement["resource"],
-  names: AclRequirement["names"],
-  operations: ReadonlyArray<string>,
-  consequence: string | null = null
-): AclRequirement => ({ client, resource, names, operations, consequence })
+const requireOf =
+  (client: FlowClient) =>
+  (
+    resource: AclRequirement["resource"],
+    names: AclRequirement["names"],
+    operations: ReadonlyArray<string>,
+    consequence: string | null = null
+  ): AclRequirement => ({ client, resource, names, operations, consequence })
 
 const reader = requireOf("reader")
 const writer = requireOf("writer")

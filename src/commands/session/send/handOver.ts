@@ -39,7 +39,8 @@ const isDecided = (
 ): boolean =>
   isComplete &&
   topics.every((topic) =>
-    ledger === null || partitionIndexes(countPartitions(topic)).every((partition) =>
+    ledger === null ||
+    partitionIndexes(countPartitions(topic)).every((partition) =>
       ledgerViewOf(ledger, topic.clusterId ?? "").of({ topic: topic.source, topicId: topic.sourceId, partition })
         .undecided.length === 0
     )

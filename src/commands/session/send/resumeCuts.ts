@@ -207,10 +207,13 @@ const assertNoLaterPromotion = Effect.fnUntraced(function*(
     message: `nothing was resumed: flow ${flows} has promoted ${
       listTopics(promoted)
     } on "${flow.target}", so applications use it there`,
-    remedies: [{ text: "If this file is outdated, use the one that has that flow" }, {
-      text: "If no application uses it there",
-      command: makeCommand("resume", path, { flow: flow.name, topic: promoted, "pass-over": true })
-    }]
+    remedies: [
+      { text: "If this file is outdated, use the one that has that flow" },
+      {
+        text: "If no application uses it there",
+        command: makeCommand("resume", path, { flow: flow.name, topic: promoted, "pass-over": true })
+      }
+    ]
   }))
 })
 

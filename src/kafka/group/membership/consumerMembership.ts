@@ -190,17 +190,22 @@ const isSubscriptionSent = ({ sentTopics, topics }: Member): boolean =>
 const send = (member: Member, epoch: number, timeoutMs = HEARTBEAT_TIMEOUT_MS): Effect.Effect<Heartbeat, WireError> => {
   const { config, topics } = member
   const isNew = epoch === 0 || (epoch > 0 && member.sentTopics === null)
-  return member.cluster.request({ kind: "group", key: member.groupId }, consumerGroupHeartbeat, {
-    groupId: member.groupId,
-    memberId: member.id,
-    memberEpoch: epoch,
-    instanceId: member.instanceId,
-    rackId: isNew ? config.rack : null,
-    rebalanceTimeoutMs: isNew ? config.rebalanceTimeoutMs : -1,
-    subscribedTopicNames: epoch < 0 || isSubscriptionSent(member) ? null : topics,
-    serverAssignor: isNew ? config.assignor : null,
-    topicPartitions: epoch < 0 || !(isNew || member.mustSendOwned) ? null : topicsOf(member.owned.values())
-  }, { purpose: member.purpose, timeoutMs })
+  return member.cluster.request(
+    { kind: "group", key: member.groupId },
+    consumerGroupHeartbeat,
+    {
+      groupId: member.groupId,
+      memberId: member.id,
+      memberEpoch: epoch,
+      instanceId: member.instanceId,
+      rackId: isNew ? config.rack : null,
+      rebalanceTimeoutMs: isNew ? config.rebalanceTimeoutMs : -1,
+      subscribedTopicNames: epoch < 0 || isSubscriptionSent(member) ? null : topics,
+      serverAssignor: isNew ? config.assignor : null,
+      topicPartitions: epoch < 0 || !(isNew || member.mustSendOwned) ? null : topicsOf(member.owned.values())
+    },
+    { purpose: member.purpose, timeoutMs }
+  )
 }
 
 /** Drops all partitions after the member was fenced. */

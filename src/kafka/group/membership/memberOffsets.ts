@@ -66,21 +66,26 @@ const commitOnce = (
   positions: ReadonlyArray<CommittedPosition>,
   timeoutMs: number
 ): Effect.Effect<number, WireError> =>
-  member.cluster.request({ kind: "group", key: member.groupId }, offsetCommit, {
-    groupId: member.groupId,
-    generationIdOrMemberEpoch: member.epoch,
-    memberId: member.id,
-    groupInstanceId: member.instanceId,
-    topics: byTopic(positions).map(([name, of]) => ({
-      name,
-      partitions: of.map(({ leaderEpoch, metadata, offset, partition }) => ({
-        partitionIndex: partition,
-        committedOffset: offset,
-        committedLeaderEpoch: leaderEpoch,
-        committedMetadata: metadata
+  member.cluster.request(
+    { kind: "group", key: member.groupId },
+    offsetCommit,
+    {
+      groupId: member.groupId,
+      generationIdOrMemberEpoch: member.epoch,
+      memberId: member.id,
+      groupInstanceId: member.instanceId,
+      topics: byTopic(positions).map(([name, of]) => ({
+        name,
+        partitions: of.map(({ leaderEpoch, metadata, offset, partition }) => ({
+          partitionIndex: partition,
+          committedOffset: offset,
+          committedLeaderEpoch: leaderEpoch,
+          committedMetadata: metadata
+        }))
       }))
-    }))
-  }, { purpose: member.purpose, timeoutMs, minVersion: MEMBER_EPOCH_VERSION, maxVersion: MEMBER_EPOCH_VERSION }).pipe(
+    },
+    { purpose: member.purpose, timeoutMs, minVersion: MEMBER_EPOCH_VERSION, maxVersion: MEMBER_EPOCH_VERSION }
+  ).pipe(
     Effect.map(({ topics }) =>
       topics.flatMap(({ partitions }) => partitions).find(({ errorCode }) => errorCode !== 0)?.errorCode ?? 0
     )
@@ -142,10 +147,12 @@ export const committedPositions = (
         name,
         partitionIndexes: of.map(({ partition }) => partition)
       }))
-      const response = yield* member.cluster.request({ kind: "group", key: groupId }, offsetFetch, {
-        groups: [{ groupId, topics }],
-        requireStable: true
-      }, { purpose: member.purpose, timeoutMs, minVersion: MULTI_GROUP_VERSION, maxVersion: MEMBER_EPOCH_VERSION })
+      const response = yield* member.cluster.request(
+        { kind: "group", key: groupId },
+        offsetFetch,
+        { groups: [{ groupId, topics }], requireStable: true },
+        { purpose: member.purpose, timeoutMs, minVersion: MULTI_GROUP_VERSION, maxVersion: MEMBER_EPOCH_VERSION }
+      )
       const group = response.groups[0]
       const found: Array<CommittedPosition> = []
       if (group === undefined || group.errorCode === GROUP_ID_NOT_FOUND) return found

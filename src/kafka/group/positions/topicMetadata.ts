@@ -13,8 +13,10 @@ export const fetchTopicMetadata = Effect.fnUntraced(function*(cluster: Cluster, 
   const fetch = (some: ReadonlyArray<string>) =>
     cluster.topics(some).pipe(
       Effect.map((found) => found.forEach((topic, name) => topics.set(name, topic))),
-      Effect.catchTag("BrokerError", (error) =>
-        error.code === TOPIC_AUTHORIZATION_FAILED ? Effect.succeed(error) : Effect.fail(error))
+      Effect.catchTag(
+        "BrokerError",
+        (error) => error.code === TOPIC_AUTHORIZATION_FAILED ? Effect.succeed(error) : Effect.fail(error)
+      )
     )
   yield* fetch(names)
   for (const name of names.filter((one) => !topics.has(one))) {

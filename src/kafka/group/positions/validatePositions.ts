@@ -101,9 +101,12 @@ export const validate = (shared: GroupConsumerState, states: States): Effect.Eff
           leaderEpoch: state.positionEpoch
         }))
       }))
-      const response = yield* shared.cluster.request(leader, offsetForLeaderEpoch, { replicaId: -1, topics }, {
-        minVersion: TOPIC_ACL_VERSION
-      }).pipe(Effect.catchTag("UnsupportedError", () => Effect.succeed(null)))
+      const response = yield* shared.cluster.request(
+        leader,
+        offsetForLeaderEpoch,
+        { replicaId: -1, topics },
+        { minVersion: TOPIC_ACL_VERSION }
+      ).pipe(Effect.catchTag("UnsupportedError", () => Effect.succeed(null)))
       const now = yield* nowMs
       if (response === null) {
         for (const state of group) if (state.stage === "validate") moveTo(state, "ready")

@@ -20,7 +20,7 @@ import { chooseInflate, type Inflate, type ZlibCodec } from "./zlibContext.ts"
 
 /**
  * Finds the end of a zstd frame from its block headers (RFC 8878). Node stops after the first frame of its input, but a
- * batch may hold several, and Node 22 does not report a truncated one.
+ * batch may hold several.
  */
 const MAGIC = 0xfd2f_b528
 /** The low four bits of a skippable frame's magic number are free. */

@@ -9,9 +9,12 @@ export const heartbeatResponse = {
   memberId: nstr("0+", "0+", { default: null }),
   memberEpoch: int32("0+"),
   heartbeatIntervalMs: int32("0+"),
-  assignment: nstruct("0+", "0+", {
-    topicPartitions: arr("0+", { topicId: uuid("0+"), partitions: arr("0+", int32("0+")) })
-  }, { default: null })
+  assignment: nstruct(
+    "0+",
+    "0+",
+    { topicPartitions: arr("0+", { topicId: uuid("0+"), partitions: arr("0+", int32("0+")) }) },
+    { default: null }
+  )
 }
 
 export const consumerGroupHeartbeat = defineApi({
@@ -29,10 +32,7 @@ export const consumerGroupHeartbeat = defineApi({
     subscribedTopicNames: narr("0+", "0+", str("0+"), { default: null }),
     subscribedTopicRegex: nstr("1+", "1+", { default: null }),
     serverAssignor: nstr("0+", "0+", { default: null }),
-    topicPartitions: narr("0+", "0+", {
-      topicId: uuid("0+"),
-      partitions: arr("0+", int32("0+"))
-    }, { default: null })
+    topicPartitions: narr("0+", "0+", { topicId: uuid("0+"), partitions: arr("0+", int32("0+")) }, { default: null })
   },
   response: heartbeatResponse
 })

@@ -31,13 +31,18 @@ export const createTopics = defineApi({
       topicConfigErrorCode: int16("5+", { default: 0, tag: 0, tagged: "5+", ignorable: true }),
       numPartitions: int32("5+", { default: -1, ignorable: true }),
       replicationFactor: int16("5+", { default: -1, ignorable: true }),
-      configs: narr("5+", "5+", {
-        name: str("5+"),
-        value: nstr("5+", "5+"),
-        readOnly: bool("5+"),
-        configSource: int8("5+", { default: -1 }),
-        isSensitive: bool("5+")
-      }, { default: [], ignorable: true })
+      configs: narr(
+        "5+",
+        "5+",
+        {
+          name: str("5+"),
+          value: nstr("5+", "5+"),
+          readOnly: bool("5+"),
+          configSource: int8("5+", { default: -1 }),
+          isSensitive: bool("5+")
+        },
+        { default: [], ignorable: true }
+      )
     })
   }
 })

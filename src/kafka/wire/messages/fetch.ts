@@ -31,10 +31,11 @@ export const fetch = defineApi({
   request: {
     clusterId: nstr("12+", "12+", { default: null, tag: 0, tagged: "12+", ignorable: true }),
     replicaId: int32("0-14", { default: -1 }),
-    replicaState: struct("15+", {
-      replicaId: int32("15+", { default: -1 }),
-      replicaEpoch: int64("15+", { default: -1 })
-    }, { optional: true, tag: 1, tagged: "15+" }),
+    replicaState: struct(
+      "15+",
+      { replicaId: int32("15+", { default: -1 }), replicaEpoch: int64("15+", { default: -1 }) },
+      { optional: true, tag: 1, tagged: "15+" }
+    ),
     maxWaitMs: int32("0+"),
     minBytes: int32("0+"),
     maxBytes: int32("3+", { default: 0x7fffffff }),
@@ -54,11 +55,15 @@ export const fetch = defineApi({
         replicaDirectoryId: uuid("17+", { default: ZERO_UUID, tag: 0, tagged: "17+", ignorable: true })
       })
     }),
-    forgottenTopicsData: arr("7+", {
-      topic: str("7-12", { default: "", ignorable: true }),
-      topicId: uuid("13+", { default: ZERO_UUID, ignorable: true }),
-      partitions: arr("7+", int32("7+"))
-    }, { default: [] }),
+    forgottenTopicsData: arr(
+      "7+",
+      {
+        topic: str("7-12", { default: "", ignorable: true }),
+        topicId: uuid("13+", { default: ZERO_UUID, ignorable: true }),
+        partitions: arr("7+", int32("7+"))
+      },
+      { default: [] }
+    ),
     rackId: str("11+", { default: "", ignorable: true })
   },
   response: {
@@ -74,28 +79,30 @@ export const fetch = defineApi({
         highWatermark: int64("0+"),
         lastStableOffset: int64("4+", { default: -1 }),
         logStartOffset: int64("5+", { default: -1, ignorable: true }),
-        divergingEpoch: struct("12+", {
-          epoch: int32("12+", { default: -1 }),
-          endOffset: int64("12+", { default: -1 })
-        }, { optional: true, tag: 0, tagged: "12+" }),
-        currentLeader: struct("12+", {
-          leaderId: int32("12+", { default: -1 }),
-          leaderEpoch: int32("12+", { default: -1 })
-        }, { optional: true, tag: 1, tagged: "12+" }),
-        snapshotId: struct("12+", {
-          endOffset: int64("0+", { default: -1 }),
-          epoch: int32("0+", { default: -1 })
-        }, { optional: true, tag: 2, tagged: "12+" }),
+        divergingEpoch: struct(
+          "12+",
+          { epoch: int32("12+", { default: -1 }), endOffset: int64("12+", { default: -1 }) },
+          { optional: true, tag: 0, tagged: "12+" }
+        ),
+        currentLeader: struct(
+          "12+",
+          { leaderId: int32("12+", { default: -1 }), leaderEpoch: int32("12+", { default: -1 }) },
+          { optional: true, tag: 1, tagged: "12+" }
+        ),
+        snapshotId: struct(
+          "12+",
+          { endOffset: int64("0+", { default: -1 }), epoch: int32("0+", { default: -1 }) },
+          { optional: true, tag: 2, tagged: "12+" }
+        ),
         abortedTransactions: narr("4+", "4+", { producerId: producerId("4+"), firstOffset: int64("4+") }),
         preferredReadReplica: int32("11+", { default: -1 }),
         records: records("0+", "0+")
       })
     }),
-    nodeEndpoints: arr("16+", {
-      nodeId: int32("16+"),
-      host: str("16+"),
-      port: int32("16+"),
-      rack: nstr("16+", "16+", { default: null })
-    }, { default: [], tag: 0, tagged: "16+" })
+    nodeEndpoints: arr(
+      "16+",
+      { nodeId: int32("16+"), host: str("16+"), port: int32("16+"), rack: nstr("16+", "16+", { default: null }) },
+      { default: [], tag: 0, tagged: "16+" }
+    )
   }
 })

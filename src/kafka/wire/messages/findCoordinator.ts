@@ -23,13 +23,17 @@ export const findCoordinator = defineApi({
     nodeId: int32("0-3", { default: 0 }),
     host: str("0-3", { default: "" }),
     port: int32("0-3", { default: 0 }),
-    coordinators: arr("4+", {
-      key: str("4+"),
-      nodeId: int32("4+"),
-      host: str("4+"),
-      port: int32("4+"),
-      errorCode: int16("4+"),
-      errorMessage: nstr("4+", "4+")
-    }, { default: [] })
+    coordinators: arr(
+      "4+",
+      {
+        key: str("4+"),
+        nodeId: int32("4+"),
+        host: str("4+"),
+        port: int32("4+"),
+        errorCode: int16("4+"),
+        errorMessage: nstr("4+", "4+")
+      },
+      { default: [] }
+    )
   }
 })

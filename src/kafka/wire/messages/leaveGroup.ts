@@ -9,19 +9,23 @@ export const leaveGroup = defineApi({
   request: {
     groupId: str("0+"),
     memberId: str("0-2", { default: "" }),
-    members: arr("3+", {
-      memberId: str("3+"),
-      groupInstanceId: nstr("3+", "3+", { default: null }),
-      reason: nstr("5+", "5+", { default: null, ignorable: true })
-    }, { default: [] })
+    members: arr(
+      "3+",
+      {
+        memberId: str("3+"),
+        groupInstanceId: nstr("3+", "3+", { default: null }),
+        reason: nstr("5+", "5+", { default: null, ignorable: true })
+      },
+      { default: [] }
+    )
   },
   response: {
     throttleTimeMs: int32("1+", { default: 0, ignorable: true }),
     errorCode: int16("0+"),
-    members: arr("3+", {
-      memberId: str("3+"),
-      groupInstanceId: nstr("3+", "3+"),
-      errorCode: int16("3+")
-    }, { default: [] })
+    members: arr(
+      "3+",
+      { memberId: str("3+"), groupInstanceId: nstr("3+", "3+"), errorCode: int16("3+") },
+      { default: [] }
+    )
   }
 })

@@ -33,23 +33,24 @@ export const produce = defineApi({
         baseOffset: int64("0+"),
         logAppendTimeMs: int64("2+", { default: -1 }),
         logStartOffset: int64("5+", { default: -1, ignorable: true }),
-        recordErrors: arr("8+", {
-          batchIndex: int32("8+"),
-          batchIndexErrorMessage: nstr("8+", "8+", { default: null })
-        }, { default: [], ignorable: true }),
+        recordErrors: arr(
+          "8+",
+          { batchIndex: int32("8+"), batchIndexErrorMessage: nstr("8+", "8+", { default: null }) },
+          { default: [], ignorable: true }
+        ),
         errorMessage: nstr("8+", "8+", { default: null, ignorable: true }),
-        currentLeader: struct("10+", {
-          leaderId: int32("10+", { default: -1 }),
-          leaderEpoch: int32("10+", { default: -1 })
-        }, { optional: true, tag: 0, tagged: "10+" })
+        currentLeader: struct(
+          "10+",
+          { leaderId: int32("10+", { default: -1 }), leaderEpoch: int32("10+", { default: -1 }) },
+          { optional: true, tag: 0, tagged: "10+" }
+        )
       })
     }),
     throttleTimeMs: int32("1+", { default: 0 }),
-    nodeEndpoints: arr("10+", {
-      nodeId: int32("10+"),
-      host: str("10+"),
-      port: int32("10+"),
-      rack: nstr("10+", "10+", { default: null })
-    }, { default: [], tag: 0, tagged: "10+" })
+    nodeEndpoints: arr(
+      "10+",
+      { nodeId: int32("10+"), host: str("10+"), port: int32("10+"), rack: nstr("10+", "10+", { default: null }) },
+      { default: [], tag: 0, tagged: "10+" }
+    )
   }
 })

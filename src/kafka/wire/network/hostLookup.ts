@@ -74,10 +74,12 @@ export class HostResolver {
   readonly lookup: LookupFunction = (host, options, callback) => {
     const query: Query = [host, { order: dns.getDefaultResultOrder(), ...options, all: true }]
     const key = JSON.stringify(query)
-    const shared = this.#inFlight.get(key) ?? this.#resolve(query).finally(() => this.#inFlight.delete(key))
-    this.#inFlight.set(key, shared)
+    const shared = this.#inFlight.getOrInsertComputed(
+      key,
+      () => this.#resolve(query).finally(() => this.#inFlight.delete(key))
+    )
     void shared.then((result) => {
-      if (!Array.isArray(result)) callback(Object.assign(new Error(result.message), { code: result.code }), [])
+      if (!Array.isArray(result)) callback(Object.assign(new Error(result.message), result), [])
       else if (options.all === true) callback(null, result)
       else callback(null, result[0]?.address ?? "", result[0]?.family)
     })

@@ -34,36 +34,37 @@ const findMirroredWithoutLedger = (
  * that the flow must mirror. If the ledger can no longer be read, the callback never returns, and ledgerWatch.ts ends the
  * flow.
  */
-export const makeLedgerStartAt = (
-  ledger: SharedLedger,
-  firstOffset: (at: SourcePartition) => number | null,
-  adopt: Adopt,
-  log: Log
-): StartAt =>
-(partitions) =>
-  Effect.gen(function*() {
-    const view = yield* readLedgerView(ledger)
-    // During a bypass period, the committed offset may rightly be past the ledger's.
-    const away = view.isBypassed()
-    const adopted: Array<SourceRanges> = []
-    const offsets = partitions.map(({ at: { partition, topic, topicId }, committed, logStart, metadata }) => {
-      const at = { topic, topicId, partition }
-      const listed = view.of(at)
-      const ranges = away ? [] : findMirroredWithoutLedger(listed, committed, metadata, at)
-      if (ranges.length > 0) adopted.push({ ...at, ranges })
-      const done = union(listed.done, ranges)
-      const offset = startPosition({ ...listed, done, committed, logStart, away, firstOffset: firstOffset(at) })
-      if (offset !== null && committed !== null && offset !== committed) {
-        log(
-          offset < committed ? "warn" : "info",
-          `${
-            partitionName(topic, partition)
-          }: the group's committed offset is ${committed}, but the ledger shows records as mirrored below offset ${offset}; starting at ${offset}`,
-          { kind: "the ledger overrode a committed offset", subject: partitionName(topic, partition) }
-        )
-      }
-      return offset
-    })
-    if (adopted.length > 0) yield* adopt(adopted)
-    return offsets
-  }).pipe(Effect.catch(() => Effect.never))
+export const makeLedgerStartAt =
+  (
+    ledger: SharedLedger,
+    firstOffset: (at: SourcePartition) => number | null,
+    adopt: Adopt,
+    log: Log
+  ): StartAt =>
+  (partitions) =>
+    Effect.gen(function*() {
+      const view = yield* readLedgerView(ledger)
+      // During a bypass period, the committed offset may rightly be past the ledger's.
+      const away = view.isBypassed()
+      const adopted: Array<SourceRanges> = []
+      const offsets = partitions.map(({ at: { partition, topic, topicId }, committed, logStart, metadata }) => {
+        const at = { topic, topicId, partition }
+        const listed = view.of(at)
+        const ranges = away ? [] : findMirroredWithoutLedger(listed, committed, metadata, at)
+        if (ranges.length > 0) adopted.push({ ...at, ranges })
+        const done = union(listed.done, ranges)
+        const offset = startPosition({ ...listed, done, committed, logStart, away, firstOffset: firstOffset(at) })
+        if (offset !== null && committed !== null && offset !== committed) {
+          log(
+            offset < committed ? "warn" : "info",
+            `${
+              partitionName(topic, partition)
+            }: the group's committed offset is ${committed}, but the ledger shows records as mirrored below offset ${offset}; starting at ${offset}`,
+            { kind: "the ledger overrode a committed offset", subject: partitionName(topic, partition) }
+          )
+        }
+        return offset
+      })
+      if (adopted.length > 0) yield* adopt(adopted)
+      return offsets
+    }).pipe(Effect.catch(() => Effect.never))

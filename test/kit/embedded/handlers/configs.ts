@@ -38,10 +38,11 @@ export const describe = (
 ) =>
   Object.entries(rulesOf(kind)).filter(([key]) => wanted === null || wanted.length === 0 || wanted.includes(key))
     .map(([key, { defaultValue }]) => {
-      const levels = ([[set.get(key), SET_ON[kind]], [inheritedBy(state, kind, key), SET_ON.broker], [
-        defaultValue,
-        DEFAULT
-      ]] as const)
+      const levels = ([
+        [set.get(key), SET_ON[kind]],
+        [inheritedBy(state, kind, key), SET_ON.broker],
+        [defaultValue, DEFAULT]
+      ] as const)
         .flatMap(([value, source]) => typeof value === "string" ? [{ name: key, value, source }] : [])
       return {
         name: key,

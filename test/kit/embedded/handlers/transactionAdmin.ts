@@ -98,12 +98,16 @@ export const writeTxnMarkersHandler = handler(writeTxnMarkers, ({ brokerId, nowM
       partitions: partitionIndexes.map((partitionIndex) => {
         const led = ledPartition(brokerId, state.topics.get(name), partitionIndex)
         if (typeof led === "number") return { partitionIndex, errorCode: led }
-        const written = appendMarker(led.log, {
-          producerId: marker.producerId,
-          epoch: marker.producerEpoch,
-          committed: marker.transactionResult,
-          transactionVersion: checkedVersionOf(state, marker.transactionVersion)
-        }, { leaderEpoch: led.leaderEpoch, nowMs, logAppendTime: false })
+        const written = appendMarker(
+          led.log,
+          {
+            producerId: marker.producerId,
+            epoch: marker.producerEpoch,
+            committed: marker.transactionResult,
+            transactionVersion: checkedVersionOf(state, marker.transactionVersion)
+          },
+          { leaderEpoch: led.leaderEpoch, nowMs, logAppendTime: false }
+        )
         return { partitionIndex, errorCode: written ? code.NONE : code.INVALID_PRODUCER_EPOCH }
       })
     }))

@@ -184,10 +184,12 @@ const decide = (
   const markers = [...participants.values()].map((participant) => ({ ...marker, participant }))
   participants.clear()
   if (markers.length === 0) complete(transaction)
-  else {scheduleMarkers(state, markers, nowMs, (written) => {
+  else {
+    scheduleMarkers(state, markers, nowMs, (written) => {
       const owner = state.transactions.get(written.transactionalId)
       if (owner !== undefined && --owner.outstanding === 0) complete(owner)
-    })}
+    })
+  }
 }
 
 const complete = (transaction: Transaction): void => {

@@ -82,10 +82,10 @@ it("groups are at risk without the offset map, or without sync once the source i
 
 it("padding is a problem, and unequal offsets are a risk", () => {
   const findings = findUnequalOffsets({ flow, unequal: { padded: ["orders-0"], warnings: ["orders-1"] } })
-  assert.deepStrictEqual(findings.map(({ code, severity }) => [code, severity]), [["padding-left", "problem"], [
-    "offsets-unequal",
-    "risk"
-  ]])
+  assert.deepStrictEqual(findings.map(({ code, severity }) => [code, severity]), [
+    ["padding-left", "problem"],
+    ["offsets-unequal", "risk"]
+  ])
 })
 
 it.each([

@@ -17,10 +17,11 @@ const assess = (onTarget: ReadonlyArray<string>, onSource: ReadonlyArray<string>
   }).map(({ code, message }) => code === "not-checked" ? /billing|orders/.exec(message)![0] : code)
 
 it.each([
-  ["a monitor may describe", ["ALLOW monitor DESCRIBE topic ord*", "ALLOW monitor DESCRIBE group *"], [
-    "orders",
-    "billing"
-  ]],
+  [
+    "a monitor may describe",
+    ["ALLOW monitor DESCRIBE topic ord*", "ALLOW monitor DESCRIBE group *"],
+    ["orders", "billing"]
+  ],
   ["the mirror may do all", ["ALLOW mirror ALL topic ord*", "ALLOW mirror ALL group *"], ["orders", "billing"]],
   ["an administrator may do all", ["ALLOW admin ALL topic *", "ALLOW admin ALL group *"], ["orders", "billing"]],
   ["only the producer has a grant", [WRITER], ["billing", "clients-unknown"]],

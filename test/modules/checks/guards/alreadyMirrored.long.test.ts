@@ -277,14 +277,16 @@ describe("target records of unknown origin", () => {
   const IDENTITY = { "replication.policy": "identity" }
   for (
     const [why, there, back] of [
-      ["the provenance header was disabled", { ...IDENTITY, "provenance.header.enabled": false }, {
-        ...IDENTITY,
-        "provenance.header.enabled": true
-      }],
-      ["names are mapped to each other", { "topic.mapping": { orders: "copy" } }, {
-        topics: ["copy"],
-        "topic.mapping": { copy: "orders" }
-      }]
+      [
+        "the provenance header was disabled",
+        { ...IDENTITY, "provenance.header.enabled": false },
+        { ...IDENTITY, "provenance.header.enabled": true }
+      ],
+      [
+        "names are mapped to each other",
+        { "topic.mapping": { orders: "copy" } },
+        { topics: ["copy"], "topic.mapping": { copy: "orders" } }
+      ]
     ] as const
   ) {
     itVirtual(

@@ -72,15 +72,23 @@ const REFUSALS: ReadonlyArray<Refusal> = [
     then: { "group.id": "other" },
     happens: ({ east }) =>
       Effect.scoped(
-        Effect.flatMap(east.cluster("operator"), (cluster) =>
-          cluster.request({ kind: "group", key: "other" }, offsetCommit, {
-            groupId: "other",
-            memberId: "",
-            topics: [{
-              name: "orders",
-              partitions: [{ partitionIndex: 0, committedOffset: 4, committedMetadata: "" }]
-            }]
-          }, { maxVersion: 9 }))
+        Effect.flatMap(
+          east.cluster("operator"),
+          (cluster) =>
+            cluster.request(
+              { kind: "group", key: "other" },
+              offsetCommit,
+              {
+                groupId: "other",
+                memberId: "",
+                topics: [{
+                  name: "orders",
+                  partitions: [{ partitionIndex: 0, committedOffset: 4, committedMetadata: "" }]
+                }]
+              },
+              { maxVersion: 9 }
+            )
+        )
       ),
     says: /belongs to group flow, but group.id is other now/
   },

@@ -121,9 +121,11 @@ describe("a name in topics that the source does not have", () => {
         assert.deepStrictEqual(world.values("east.orders"), ["a"])
 
         const verified = (topics: ReadonlyArray<string>, only: RegExp | null = null) =>
-          Effect.flatMap(world.config({ topics }), (config) =>
-            verifyService(config, { flow: null, topics: only, from: null, to: null, sample: null }, () =>
-              undefined))
+          Effect.flatMap(
+            world.config({ topics }),
+            (config) =>
+              verifyService(config, { flow: null, topics: only, from: null, to: null, sample: null }, () => undefined)
+          )
         assert.isTrue((yield* verified(["orders"])).equal)
         assert.isTrue((yield* verified(["orders", "payments"], /^orders$/)).equal)
         const { equal, flows: [flow] } = yield* verified(["orders", "payments"])

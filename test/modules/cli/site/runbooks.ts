@@ -8,9 +8,8 @@ const from = (source: string, condition: (flow: FlowStatus) => boolean) => ({ fl
   flows.some((flow) => flow.source === source && condition(flow))
 
 const isReady = ({ failover, groups = [], partitions }: FlowStatus): boolean =>
-  failover?.ready === true && groups.length > 0 && groups.every(({ behindRecords, ready }) =>
-    ready && behindRecords === 0
-  ) &&
+  failover?.ready === true && groups.length > 0 &&
+  groups.every(({ behindRecords, ready }) => ready && behindRecords === 0) &&
   partitions.every(({ lag, rate }) => lag === 0 && rate === 0)
 
 /** No direction has a problem, and the one to this cluster is ready. */

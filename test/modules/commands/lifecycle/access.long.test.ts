@@ -83,11 +83,10 @@ describe("access during a failover", () => {
       assert.strictEqual(writable(), "east,west")
       assertOk(yield* reverse)
       yield* sync()
-      assert.deepStrictEqual([writable(), east.allows("late WRITE topic orders"), west.has(READS)], [
-        "east",
-        true,
-        false
-      ])
+      assert.deepStrictEqual(
+        [writable(), east.allows("late WRITE topic orders"), west.has(READS)],
+        ["east", true, false]
+      )
       const [revoked, ...others] = yield* assess()
       assert.deepStrictEqual([revoked?.code, others], ["acl-revoked", []])
       runAclCommand({ east, west }, revoked!.remedies[0]!.command!)
@@ -224,9 +223,12 @@ describe("access during a failover", () => {
       )
       yield* Fiber.interrupt(writer)
       yield* sync()
-      assert.deepStrictEqual([writable(), (yield* assess()).map(({ code }) => code)], ["east,west", [
-        "standby-written"
-      ]])
+      assert.deepStrictEqual(
+        [writable(), (yield* assess()).map(({ code }) => code)],
+        ["east,west", [
+          "standby-written"
+        ]]
+      )
       yield* follow((yield* assess())[0])
       assert.deepStrictEqual([writable(), yield* assess()], ["east", []])
     }))
@@ -237,10 +239,10 @@ describe("access during a failover", () => {
       Effect.gen(function*() {
         const steps = new Set<string>()
         assertOk(yield* (yield* makeWorld).promote({}, (line) => line.includes(": still ") || steps.add(line)))
-        assert.includeMembers([...steps], [
-          `flow flow: blocking writes on "east"`,
-          `flow flow: allowing writes on "west"`
-        ])
+        assert.includeMembers(
+          [...steps],
+          [`flow flow: blocking writes on "east"`, `flow flow: allowing writes on "west"`]
+        )
         yield* Effect.forEach(
           steps,
           Effect.fnUntraced(function*(step) {

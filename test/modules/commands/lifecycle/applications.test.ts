@@ -88,10 +88,10 @@ describe("group sync", () => {
           for (const side of [world.east, world.west]) groupOf(side.state, group).protocolType = protocolType
         }
         yield* world.catchUp
-        assert.deepStrictEqual([onTarget(world, "connect-archive", "orders"), onTarget(world, "tally", "orders")], [
-          1,
-          1
-        ])
+        assert.deepStrictEqual(
+          [onTarget(world, "connect-archive", "orders"), onTarget(world, "tally", "orders")],
+          [1, 1]
+        )
         assert.deepStrictEqual(world.unread("connect-named"), ["b", "c"])
       })
   )

@@ -16,12 +16,12 @@ it.each(["east", "west"] as const)(
       const { port } = listed
       listed.port = 9101
       yield* run("promote --dry-run", 1)
-      const { findings } = yield* awaitVerdict(false, ({ failover }) =>
-        listCodes(failover).includes("bootstrap-unusable"))
+      const { findings } = yield* awaitVerdict(
+        false,
+        ({ failover }) => listCodes(failover).includes("bootstrap-unusable")
+      )
       assert.include(
-        findings.find(({ code }) =>
-          code === "bootstrap-unusable"
-        )!.message,
+        findings.find(({ code }) => code === "bootstrap-unusable")!.message,
         world[side].bootstrap
       )
       east.write("orders", "d")

@@ -198,10 +198,9 @@ describe("a round trip", () => {
       yield* follow(refused.find("topic-stranded", "missed"))
       yield* run("promote --topic missed")
       const { flows } = yield* run("reverse --allow topic-on-both-sides")
-      assert.deepStrictEqual([flows[0].topics, west.read("missed"), west.read("taken")], [
-        ["missed", "orders"],
-        "e",
-        ""
-      ])
+      assert.deepStrictEqual(
+        [flows[0].topics, west.read("missed"), west.read("taken")],
+        [["missed", "orders"], "e", ""]
+      )
     })))
 })

@@ -121,11 +121,10 @@ describe.each([false, true])("a copy whose start is deleted while it is compared
   )
 })
 
-itVirtual.each([{ "delivery.guarantee": "at-least-once", "group.protocol": "consumer" }, {
-  offsets: "equal",
-  "on.source.gap": undefined,
-  "group.protocol": undefined
-}])(
+itVirtual.each([
+  { "delivery.guarantee": "at-least-once", "group.protocol": "consumer" },
+  { offsets: "equal", "on.source.gap": undefined, "group.protocol": undefined }
+])(
   "a record in an emptied partition is foreign in other modes too (%o)",
   (settings) =>
     Effect.gen(function*() {

@@ -61,10 +61,13 @@ describe("records that were purged before a group read them", () => {
       const { run, west } = world
       const afterCheck = yield* startService(world)
       const { failover } = yield* afterCheck
-      assert.deepStrictEqual([failover.ready, listCodes(failover)], [true, [
-        "copy-starts-earlier",
-        "group-reads-deleted"
-      ]])
+      assert.deepStrictEqual(
+        [failover.ready, listCodes(failover)],
+        [true, [
+          "copy-starts-earlier",
+          "group-reads-deleted"
+        ]]
+      )
       yield* follow(west, failover.findings.find(({ code }) => code === "group-reads-deleted"))
       assert.deepStrictEqual(listCodes((yield* afterCheck).failover), ["copy-starts-earlier"])
       yield* west.consumeThrough("slow", "logs", "e")

@@ -87,10 +87,10 @@ describe("a source topic that is recreated with other configs", () => {
       yield* world.catchUp
       recreate(world, "de", { "retention.ms": HOUR, "segment.ms": HOUR })
       yield* runFor(world, 2)
-      assert.deepStrictEqual([yield* readConfig(world, "retention.ms"), yield* readConfig(world, "segment.ms")], [
-        WEEK,
-        HOUR
-      ])
+      assert.deepStrictEqual(
+        [yield* readConfig(world, "retention.ms"), yield* readConfig(world, "segment.ms")],
+        [WEEK, HOUR]
+      )
       yield* runFor(world, 2, () => world.west.expireBefore("orders", "d"))
       assert.strictEqual(yield* readConfig(world, "retention.ms"), HOUR)
     })))
@@ -121,10 +121,10 @@ describe("a source topic that is recreated with other configs", () => {
       const { east } = world
       yield* recreateAfterReversal(world)
       yield* runFor(world, 2)
-      assert.deepStrictEqual([east.read("orders"), yield* readConfig({ ...world, west: east }, "retention.ms")], [
-        "abcd",
-        WEEK
-      ])
+      assert.deepStrictEqual(
+        [east.read("orders"), yield* readConfig({ ...world, west: east }, "retention.ms")],
+        ["abcd", WEEK]
+      )
     })))
 
   it("is not advised first in a reversed flow whose operator has raised the copy's retention", () =>

@@ -337,13 +337,16 @@ describe("swapped clusters", () => {
       const { east, west } = world
       for (const cluster of [east, west]) cluster.createTopic("audit")
       west.createTopic("orders")
-      const { warnings } = yield* composeFirstFile({
-        purpose: "migration",
-        out: "onceover.yaml",
-        source: { address: west.bootstrap, alias: null, properties: null },
-        target: { address: east.bootstrap, alias: null, properties: null },
-        topics: ["orders"]
-      }, {})
+      const { warnings } = yield* composeFirstFile(
+        {
+          purpose: "migration",
+          out: "onceover.yaml",
+          source: { address: west.bootstrap, alias: null, properties: null },
+          target: { address: east.bootstrap, alias: null, properties: null },
+          topics: ["orders"]
+        },
+        {}
+      )
       assert.match(warnings.join(), SWAPPED)
       assert.notMatch(warnings.join(), /delet/)
       assert.match((yield* findInCheck(world, "target-in-use")).message, SWAPPED)

@@ -51,8 +51,10 @@ describe("a promoted topic", () => {
       assert.deepStrictEqual((yield* world.command("pause")).flows[0]!.promotedTopics, ["orders"])
       yield* world.command("resume")
       yield* world.run
-      yield* world.until("the decision", () =>
-        world.lines.some((line) => line.includes("orders is kept because clients")))
+      yield* world.until(
+        "the decision",
+        () => world.lines.some((line) => line.includes("orders is kept because clients"))
+      )
       assert.deepStrictEqual([world.values("orders"), world.west.state.topics.has("clicks")], [["a", "b", "c"], false])
     }))
 
@@ -119,10 +121,10 @@ describe("promote", () => {
       yield* world.catchUp
       world.west.append("east.clicks", 0, [{ value: "foreign" }])
       const refused = yield* world.promote()
-      assert.deepStrictEqual(refused.flows.map(({ paused, problems }) => [problems.length, paused]), [[0, false], [
-        1,
-        false
-      ]])
+      assert.deepStrictEqual(refused.flows.map(({ paused, problems }) => [problems.length, paused]), [
+        [0, false],
+        [1, false]
+      ])
       assert.include(refused.flows[1]!.problems[0], "--allow differences")
       assert.isNull(onTarget(world, "app", "orders"))
       assert.notInclude(refused.text, "--force")

@@ -98,10 +98,10 @@ describe("aborted records in a copy", () => {
       inVirtualTime(Effect.gen(function*() {
         const { findings, flows: [{ checklist }] } = yield* (yield* abortBetween(7)).run(line)
         const named = findings.filter(({ code }) => code === "group-reads-aborted")
-        assert.deepStrictEqual(named.map(({ records, subject }) => [subject.name, records]), [["slow", 7], [
-          "workers",
-          7
-        ]])
+        assert.deepStrictEqual(named.map(({ records, subject }) => [subject.name, records]), [
+          ["slow", 7],
+          ["workers", 7]
+        ])
         assert.include(checklist[0], "no aborted record lies ahead of the groups that no finding names")
       }))
   )

@@ -68,11 +68,10 @@ describe("a real failover", () => {
         for (const topic of ["orders", "quiet"]) west.write(topic, "f")
         yield* run("reverse")
         yield* run("promote --to east")
-        assert.deepStrictEqual([east.read("orders"), east.read("quiet"), east.unread("app", "orders")], [
-          "abcdef",
-          "abcf",
-          "ef"
-        ])
+        assert.deepStrictEqual(
+          [east.read("orders"), east.read("quiet"), east.unread("app", "orders")],
+          ["abcdef", "abcf", "ef"]
+        )
       }))
   )
 })

@@ -173,12 +173,10 @@ it("a healthy flow of 300 partitions fetches no record to check them after a sta
       yield* forgetProgress(world)
       yield* world.start
       const none = { east: 0, west: 0 }
-      assert.deepStrictEqual({ ...measured, afterKill: yield* countFetches }, {
-        afterStop: none,
-        running: none,
-        reconnected: none,
-        afterKill: none
-      })
+      assert.deepStrictEqual(
+        { ...measured, afterKill: yield* countFetches },
+        { afterStop: none, running: none, reconnected: none, afterKill: none }
+      )
       assert.isEmpty(listReports(world))
     })
   ))

@@ -254,12 +254,12 @@ describe("the name of a topic that was deleted before a round trip", () => {
       for (const line of ROUND_TRIP) yield* run(line)
       east.write("logs", "xy")
       const awaitVerdict = yield* watchVerdict(world)
-      const { findings, summary } = yield* awaitVerdict(false, ({ failover }) =>
-        listCodes(failover).includes("topic-on-both-sides"))
+      const { findings, summary } = yield* awaitVerdict(
+        false,
+        ({ failover }) => listCodes(failover).includes("topic-on-both-sides")
+      )
       assert.strictEqual(summary?.loss.verdict, "all records of logs")
-      const { remedies } = findings.find(({ code }) =>
-        code === "topic-on-both-sides"
-      )!
+      const { remedies } = findings.find(({ code }) => code === "topic-on-both-sides")!
       assert.deepStrictEqual(remedies.map(({ command }) => command?.join(" ")), [
         undefined,
         `kafka-topics.sh --bootstrap-server ${west.bootstrap} --delete --topic logs`

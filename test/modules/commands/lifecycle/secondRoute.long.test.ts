@@ -19,9 +19,10 @@ itVirtual(
   () =>
     Effect.gen(function*() {
       const north = yield* startCluster("north", 3, 1)
-      const world = yield* makeFlowWorld({ topics: ["orders"], "replication.policy": "identity" }, {
-        clusters: { north: { "bootstrap.servers": north.bootstrap } }
-      })
+      const world = yield* makeFlowWorld(
+        { topics: ["orders"], "replication.policy": "identity" },
+        { clusters: { north: { "bootstrap.servers": north.bootstrap } } }
+      )
       const chain = [toFlow("west", "north", ["orders"])]
       const others = [...chain, toFlow("east", "north", ["orders", "logs"])]
       for (const topic of ["orders", "logs"]) {

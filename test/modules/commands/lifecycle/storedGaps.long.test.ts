@@ -92,15 +92,15 @@ describe.each([
       east.write("orders", "g")
       yield* Effect.sleep("40 seconds")
       assert.strictEqual(readCopy(), "abcx")
-      const listBlocked = Effect.map(status, ({ flows }) =>
-        flows[0]!.partitions.filter(({ state }) => state === "blocked"))
+      const listBlocked = Effect.map(
+        status,
+        ({ flows }) => flows[0]!.partitions.filter(({ state }) => state === "blocked")
+      )
       assert.containSubset(yield* listBlocked, [{ topic: "orders", partition: 0 }])
       assert.lengthOf(yield* listBlocked, 1)
       yield* configure({ "on.source.gap": "continue" })
       yield* world.start
-      yield* until(() =>
-        readCopy() === "abcfgx"
-      )
+      yield* until(() => readCopy() === "abcfgx")
       assert.isEmpty(yield* listBlocked)
       assert.match((yield* run("verify")).flows[0].warnings.join(), /orders-0: .*offsets 3 to 4/)
       assert.deepInclude((yield* run("promote")).find("source-gap-passed", "orders"), {

@@ -83,13 +83,10 @@ describe("the stopped applications of a two-way mirror", () => {
   /** On each cluster, one group reads the original, one the copy, and one both. */
   const makeSites = Effect.fnUntraced(function*(settings = {}) {
     const world = yield* makeWorld(settings)
-    const sites = [["east", world.east, "c", "west.orders", "y"], [
-      "west",
-      world.west,
-      "y",
-      "east.orders",
-      "b"
-    ]] as const
+    const sites = [
+      ["east", world.east, "c", "west.orders", "y"],
+      ["west", world.west, "y", "east.orders", "b"]
+    ] as const
     for (const [name, cluster, inOriginal, copy, inCopy] of sites) {
       for (const id of ["local", "both"]) yield* cluster.consumeThrough(`${name}-${id}`, "orders", inOriginal)
       for (const id of ["remote", "both"]) yield* cluster.consumeThrough(`${name}-${id}`, copy, inCopy)

@@ -125,7 +125,7 @@ test("a group that is not ready is so in every process, also under the next lead
   const [leader, ...others] = yield* startProcesses(world, 3)
   const isShown = ({ flow }) =>
     flow().groups.map(({ group, isUnknown, ready }) => `${group} ${isUnknown ?? ready}`).sort().join() ===
-      "app true,reports false"
+    "app true,reports false"
   yield* world.west.consumeThrough("reports", "orders", "c")
   yield* world.until(() => [leader, ...others].every(isShown))
   yield* leader.stop

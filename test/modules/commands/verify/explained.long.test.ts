@@ -59,10 +59,11 @@ describe("verify, with records that the flow did not mirror on purpose,", () => 
           world.east.createTopic("orders", { settings: compact })
           world.west.createTopic("east.orders", { settings: { ...compact, "max.message.bytes": "1000" } })
           const large = "large".repeat(1_000)
-          world.east.append("orders", 0, [{ key: "a", value: "small" }, { key: "a", value: large }, {
-            key: "b",
-            value: ""
-          }])
+          world.east.append("orders", 0, [
+            { key: "a", value: "small" },
+            { key: "a", value: large },
+            { key: "b", value: "" }
+          ])
           yield* mirror(world)
           const { equal, first } = yield* verify(world)
           assert.isTrue(equal, JSON.stringify(first))

@@ -1,7 +1,7 @@
 /** The comparison side by side is a shortcut: it never changes a report. */
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { PROVENANCE_HEADER } from "../../../../src/topics/provenanceHeader.ts"
 import { compareGroup } from "../../../../src/commands/verify/compare.ts"
 import { DeadLetterIndex } from "../../../../src/commands/verify/deadLetterIndex.ts"
@@ -58,7 +58,8 @@ it.live("the comparison side by side reports what the comparison of hashes repor
       target: { ...reading, cluster: yield* west.cluster("verify") }
     }
     const seen = { bytes: 0, transformed: 0, different: 0 }
-    for (const [n, one] of fc.sample(cases, { seed: 1, numRuns: 300 }).entries()) {
+    const samples = yield* Effect.promise(() => fc.sample(cases, { seed: 1, numRuns: 300 }))
+    for (const [n, one] of samples.entries()) {
       const [topic, { at, change, copies, records }] = [`t${n}`, one]
       const expected = one.isTransformed ? transform(records) : records
       const copied = expected.flatMap((found, i) => i === at ? Array(copies).fill({ ...found, ...change }) : [found])

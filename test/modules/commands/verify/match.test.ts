@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { type MatchCandidate, matchRecords } from "../../../../src/commands/verify/match.ts"
 import type { RecordParts } from "../../../../src/commands/verify/digest.ts"
 
@@ -44,13 +44,13 @@ describe("candidate records", () => {
     assert.deepStrictEqual(offsets(matchRecords(copies(2, 0), copies(5, 100)).doubled), [102, 103, 104])
   })
 
-  it("are all accounted for, whatever the sides hold", () => {
+  it("are all accounted for, whatever the sides hold", async () => {
     const side = fc.array(fc.tuple(fc.integer({ min: 0, max: 3 }), fc.integer({ min: 0, max: 3 })), { maxLength: 20 })
     const build = (list: ReadonlyArray<readonly [number, number]>) =>
       list.map(([key, value], offset) =>
         one(offset, { key: key === 0 ? null : `k${key}`, value: `v${value}`, timestamp: 0n })
       )
-    fc.assert(fc.property(side, side, (ours, theirs) => {
+    await fc.assert(fc.property(side, side, (ours, theirs) => {
       const [source, target] = [build(ours), build(theirs)]
       const { altered, doubled, foreign, lost } = matchRecords(source, target)
       const matched = source.length - lost.length - altered.length

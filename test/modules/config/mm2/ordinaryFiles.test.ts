@@ -148,9 +148,10 @@ describe("a connector's JSON", () => {
 
   it.effect("prefers Java's name of a client setting to librdkafka's, in either order", () =>
     Effect.gen(function*() {
-      const [java, other] = [{ "producer.override.max.request.size": 7000 }, {
-        "producer.override.message.max.bytes": 9
-      }]
+      const [java, other] = [
+        { "producer.override.max.request.size": 7000 },
+        { "producer.override.message.max.bytes": 9 }
+      ]
       for (const more of [{ ...java, ...other }, { ...other, ...java }]) {
         const loaded = yield* loadJson(toJson(more))
         assert.deepStrictEqual(flowOf(loaded).producerOverrides, { "max.request.size": "7000" })

@@ -121,12 +121,15 @@ describe.each([["v1", v1], ["v1beta2", v1beta2]])("a %s resource", (_, layout) =
 describe("a Strimzi resource", () => {
   it.effect("gets a separate variable for each certificate and key", () =>
     Effect.gen(function*() {
-      const value = v1({}, {
-        tls: {
-          trustedCertificates: [{ secretName: "ca", pattern: "*.crt" }, { secretName: "ca", certificate: "crt" }]
-        },
-        authentication: { type: "tls", certificateAndKey: { secretName: "1", certificate: "u.crt", key: "u.key" } }
-      })
+      const value = v1(
+        {},
+        {
+          tls: {
+            trustedCertificates: [{ secretName: "ca", pattern: "*.crt" }, { secretName: "ca", certificate: "crt" }]
+          },
+          authentication: { type: "tls", certificateAndKey: { secretName: "1", certificate: "u.crt", key: "u.key" } }
+        }
+      )
       assert.deepInclude(imported(value).clusters["east"], {
         "security.protocol": "SSL",
         "ssl.truststore.certificates": "${env:CA_CRT}\n${env:CA_CRT_2}",
@@ -158,12 +161,18 @@ describe("a Strimzi resource", () => {
       "sasl.password": "${secrets:kafka/login:password}",
       "ssl.key.password": "${strimzidir:/mnt/key:password}"
     }
-    const { clusters, problems } = imported(v1({}, { authentication: { type: "custom", sasl: true, config } }, {
-      config: {
-        "config.providers": "secrets",
-        "config.providers.secrets.class": "io.strimzi.kafka.KubernetesSecretConfigProvider"
-      }
-    }))
+    const { clusters, problems } = imported(
+      v1(
+        {},
+        { authentication: { type: "custom", sasl: true, config } },
+        {
+          config: {
+            "config.providers": "secrets",
+            "config.providers.secrets.class": "io.strimzi.kafka.KubernetesSecretConfigProvider"
+          }
+        }
+      )
+    )
     assert.deepStrictEqual(problems, [])
     assert.deepInclude(clusters["east"], {
       "security.protocol": "SASL_PLAINTEXT",

@@ -98,11 +98,14 @@ const renderBriefly = (findings: ReadonlyArray<ReturnType<typeof differ>>) =>
 it("gives each standing difference one line, the largest first", () => {
   const small = Array.from({ length: 20 }, (_, n) => differ("copy-starts-earlier", `a-${n}`, n + 1))
   const lines = renderBriefly([...small, differ("copy-starts-later", "z", 3_500)])
-  assert.deepStrictEqual([...lines.slice(0, 2), ...lines.slice(10)], [
-    "warning: [copy-starts-later] z differs by 3500",
-    "warning: [copy-starts-earlier] a-19 differs by 20",
-    "  and 11 more that are no larger (--all lists them)"
-  ])
+  assert.deepStrictEqual(
+    [...lines.slice(0, 2), ...lines.slice(10)],
+    [
+      "warning: [copy-starts-later] z differs by 3500",
+      "warning: [copy-starts-earlier] a-19 differs by 20",
+      "  and 11 more that are no larger (--all lists them)"
+    ]
+  )
 })
 
 it("shows the largest loss first", () => {

@@ -3,10 +3,13 @@ import { aboutGroup, makeFinding } from "../../../../src/flow/findings/finding.t
 import { judgeFindings, mustStop } from "../../../../src/flow/findings/verdict.ts"
 import { addLines } from "../../../kit/reports.ts"
 
-const FINDINGS = [["not-fenced", "a"], ["group-hidden", "c"], ["unread-records", "d"], ["group-hidden", "b"], [
-  "group-hidden",
-  "c"
-]]
+const FINDINGS = [
+  ["not-fenced", "a"],
+  ["group-hidden", "c"],
+  ["unread-records", "d"],
+  ["group-hidden", "b"],
+  ["group-hidden", "c"]
+]
   .map(([code, group]) => makeFinding(code, aboutGroup(group), group))
 
 it.each([

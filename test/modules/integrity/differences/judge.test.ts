@@ -14,10 +14,11 @@ const RAISE = { sourceEnd: 6, copyStart: 20, expiry: expiry(100) }
 describe("of the source offsets 0 to 9, whose copies are gone", () => {
   it.each<[string, Observations, object]>([
     ["all are lost without an observation", {}, { lost: "0-9" }],
-    ["the source's retention excuses what it has given up on", { onSource: expiry(4) }, {
-      expired: "0-3",
-      lost: "4-9"
-    }],
+    [
+      "the source's retention excuses what it has given up on",
+      { onSource: expiry(4) },
+      { expired: "0-3", lost: "4-9" }
+    ],
     ["a sample is no proof of their age", { onSource: expiry(4, "sampled") }, { expired: "0-3", unknownAge: "4-9" }],
     ["records without timestamps have not expired", { onSource: expiry(0, "ageless") }, { unknownAge: "0-9" }],
     [
@@ -69,9 +70,11 @@ describe("of the target offsets 0 to 9, whose originals are gone", () => {
     ["the source's retention excuses the old ones", { onCopy: expiry(4) }, { expired: "0-3", kept: "4-9" }],
     ["a sample stands for a backlog", { onCopy: expiry(4, "sampled") }, { expired: "0-9" }],
     ["records without timestamps have not expired", { onCopy: expiry(0, "ageless") }, { kept: "0-9" }],
-    ["no excuse for a missing copy applies", { onSource: expiry(100), copyFill: "full", flowStart: 100 }, {
-      kept: "0-9"
-    }]
+    [
+      "no excuse for a missing copy applies",
+      { onSource: expiry(100), copyFill: "full", flowStart: 100 },
+      { kept: "0-9" }
+    ]
   ])("%s", (_, observed, expected) => {
     assert.deepStrictEqual(describeSets(judgeDifference({ onlyOnCopy: between(0, 10) }, observed).onlyOnCopy), expected)
   })

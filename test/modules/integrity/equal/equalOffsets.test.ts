@@ -21,10 +21,11 @@ describe("offsets: equal", () => {
         world.east.deleteRecords("a", 1, 150_001)
         yield* world.catchUp()
         assert.deepStrictEqual(world.lines.filter((line) => /^(failed|Warn|Error)/.test(line)), [])
-        assert.deepStrictEqual([0, 1, 2].map((n) => readLog(world.west, "a", n)), [["0=x", "1=y"], [
-          "150001=q",
-          "150002=r"
-        ], []])
+        assert.deepStrictEqual([0, 1, 2].map((n) => readLog(world.west, "a", n)), [
+          ["0=x", "1=y"],
+          ["150001=q", "150002=r"],
+          []
+        ])
         assert.deepInclude(world.west.log("a", 2), { startOffset: 70, endOffset: 70 })
         assert.isTrue(
           world.lines.some((line) => line.includes("a-1 on the target is being padded: offset 0 of 150001"))

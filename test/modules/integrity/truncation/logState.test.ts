@@ -59,12 +59,16 @@ it.each<[string, LogEvent | ((before: LogState) => LogEvent), Record<string, str
   ["the verdict truncated", conclude({ kind: "truncated", truncation, mappedEnd: 10 }), {
     truncated: "new intact draining elected unchecked suspect doubtful"
   }],
-  ["another process's epoch", { kind: "later-log", log: nextLog }, {
-    unchecked: "new intact draining elected suspect"
-  }],
-  ["another process's doubt", { kind: "later-log", log: doubtfulLog }, {
-    doubtful: "new intact draining elected unchecked suspect"
-  }],
+  [
+    "another process's epoch",
+    { kind: "later-log", log: nextLog },
+    { unchecked: "new intact draining elected suspect" }
+  ],
+  [
+    "another process's doubt",
+    { kind: "later-log", log: doubtfulLog },
+    { doubtful: "new intact draining elected unchecked suspect" }
+  ],
   ["a replay's order", { kind: "replay-order", refusal: null }, {}]
 ])("%s", (_, event, expected) => {
   for (const [kind, state] of Object.entries(STATES)) {

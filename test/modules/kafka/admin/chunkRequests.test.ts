@@ -36,8 +36,10 @@ describe("requestInParts", () => {
   for (const [name, reject] of Object.entries(limits)) {
     it.effect(`gets each item's own result from a broker that ${name} above five`, () =>
       Effect.gen(function*() {
-        const results = yield* requestInParts(ITEMS, (part) =>
-          part.length > 5 ? reject(part) : Effect.succeed(part.map(judge)))
+        const results = yield* requestInParts(
+          ITEMS,
+          (part) => part.length > 5 ? reject(part) : Effect.succeed(part.map(judge))
+        )
         assert.deepStrictEqual(results, ITEMS.map(judge))
       }))
   }

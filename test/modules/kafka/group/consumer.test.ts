@@ -107,9 +107,10 @@ describe("leaders", () => {
 
   it.effect("a preferred read replica is used even if metadata.max.age.ms is 0", () =>
     Effect.gen(function*() {
-      const w = yield* world({ topics: { t: 1 }, brokers: 2 }, {
-        settings: { "bootstrap.servers": "fake:1", "metadata.max.age.ms": 0 }
-      })
+      const w = yield* world(
+        { topics: { t: 1 }, brokers: 2 },
+        { settings: { "bootstrap.servers": "fake:1", "metadata.max.age.ms": 0 } }
+      )
       w.cluster.at("t").follower = 2
       w.cluster.append("t", 0, ["a"])
       yield* w.group.assign(at(0))
@@ -345,10 +346,10 @@ describe("start offsets", () => {
 describe("bounds and fairness", () => {
   it.effect("buffered bytes are bounded, with one request in flight per broker", () =>
     Effect.gen(function*() {
-      const w = yield* world({ topics: { t: 4 } }, {
-        maxBufferedBytes: () => 2_000,
-        settings: { "bootstrap.servers": "fake:1", "max.partition.fetch.bytes": 500 }
-      })
+      const w = yield* world(
+        { topics: { t: 4 } },
+        { maxBufferedBytes: () => 2_000, settings: { "bootstrap.servers": "fake:1", "max.partition.fetch.bytes": 500 } }
+      )
       for (let p = 0; p < 4; p++) for (let i = 0; i < 100; i++) w.cluster.append("t", p, ["x".repeat(100)])
       yield* w.group.assign(at(0), at(1), at(2), at(3))
       yield* TestClock.adjust("30 seconds")
@@ -361,10 +362,13 @@ describe("bounds and fairness", () => {
 
   it.effect("a partition that always has more does not starve the others", () =>
     Effect.gen(function*() {
-      const w = yield* world({ topics: { t: 3 } }, {
-        maxBufferedBytes: () => 4_000,
-        settings: { "bootstrap.servers": "fake:1", "fetch.max.bytes": 600, "max.partition.fetch.bytes": 600 }
-      })
+      const w = yield* world(
+        { topics: { t: 3 } },
+        {
+          maxBufferedBytes: () => 4_000,
+          settings: { "bootstrap.servers": "fake:1", "fetch.max.bytes": 600, "max.partition.fetch.bytes": 600 }
+        }
+      )
       for (let i = 0; i < 200; i++) w.cluster.append("t", 0, ["x".repeat(400)])
       for (let p = 1; p < 3; p++) w.cluster.append("t", p, ["y".repeat(5_000)])
       yield* w.group.assign(at(0), at(1), at(2))
@@ -374,9 +378,10 @@ describe("bounds and fairness", () => {
 
   it.effect("poll respects maxBytes but returns at least one chunk", () =>
     Effect.gen(function*() {
-      const w = yield* world({ topics: { t: 1 } }, {
-        settings: { "bootstrap.servers": "fake:1", "max.partition.fetch.bytes": 1 }
-      })
+      const w = yield* world(
+        { topics: { t: 1 } },
+        { settings: { "bootstrap.servers": "fake:1", "max.partition.fetch.bytes": 1 } }
+      )
       for (let i = 0; i < 5; i++) w.cluster.append("t", 0, [`v${i}`])
       yield* w.group.assign(at(0))
       yield* TestClock.adjust("10 seconds")

@@ -6,7 +6,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, type Scope } from "effect"
 import { TestClock } from "effect/testing"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { type GroupConsumer, makeGroupConsumer } from "../../../../src/kafka/group/consumer.ts"
 import { partitionKey } from "../../../../src/kafka/group/position.ts"
 import type { Fetched } from "../../../../src/kafka/group/consumerState.ts"
@@ -105,11 +105,13 @@ class Judge {
       assert.isTrue(this.owned.has(piece.partition), `${key} is not ours`)
       const before = this.given.findLast((other) => other.generation === piece.generation)
       if (before !== undefined) assert.strictEqual(piece.first, before.next, `${key}: pieces are contiguous`)
-      else {assert.strictEqual(
+      else {
+        assert.strictEqual(
           piece.first,
           this.group.committed.get(key)?.offset ?? 0,
           `${key}: starts at what is committed`
-        )}
+        )
+      }
       this.given.push(piece)
       let last = piece.first - 1
       for (const batch of piece.batches) {
@@ -273,7 +275,7 @@ const simulate = (steps: ReadonlyArray<Step>): Effect.Effect<void, unknown, Scop
 describe("a consumer under random faults", () => {
   it("loses nothing, keeps the order, and never commits more than what was confirmed", async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(step, { minLength: 5, maxLength: 80, size: "max" }),
         (steps) =>
           Effect.runPromise(

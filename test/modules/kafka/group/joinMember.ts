@@ -40,27 +40,30 @@ export const join = (coordinator: AssigningCoordinator, name: string, settings: 
       retryBackoffMaxMs: 1_000
     })
     const joined = { owned, events, errors, finishMs: 0 }
-    const membership = yield* make({ groupId: "g", revokeTimeoutMs: 30_000, closeTimeoutMs: 5_000 }, {
-      assigned: (partitions) =>
-        Effect.sync(() => {
-          for (const key of partitions.map(partitionKey)) {
-            assert.isFalse(owned.has(key), `${name} is given ${key} a second time`)
-            owned.add(key)
-          }
-          events.push(`assigned ${partitions.map(partitionKey).join(" ")}`)
-          settings.onAssigned?.()
-        }),
-      revoked: (partitions) =>
-        Effect.sleep(joined.finishMs).pipe(Effect.andThen(Effect.sync(() => {
-          for (const key of partitions.map(partitionKey)) owned.delete(key)
-          events.push(`revoked ${partitions.map(partitionKey).join(" ")}`)
-        }))),
-      lost: (partitions) =>
-        Effect.sync(() => {
-          for (const key of partitions.map(partitionKey)) owned.delete(key)
-          events.push(`lost ${partitions.map(partitionKey).join(" ")}`)
-        }),
-      failed: (error) => Effect.sync(() => void errors.push(error))
-    }).pipe(Scope.provide(scope))
+    const membership = yield* make(
+      { groupId: "g", revokeTimeoutMs: 30_000, closeTimeoutMs: 5_000 },
+      {
+        assigned: (partitions) =>
+          Effect.sync(() => {
+            for (const key of partitions.map(partitionKey)) {
+              assert.isFalse(owned.has(key), `${name} is given ${key} a second time`)
+              owned.add(key)
+            }
+            events.push(`assigned ${partitions.map(partitionKey).join(" ")}`)
+            settings.onAssigned?.()
+          }),
+        revoked: (partitions) =>
+          Effect.sleep(joined.finishMs).pipe(Effect.andThen(Effect.sync(() => {
+            for (const key of partitions.map(partitionKey)) owned.delete(key)
+            events.push(`revoked ${partitions.map(partitionKey).join(" ")}`)
+          }))),
+        lost: (partitions) =>
+          Effect.sync(() => {
+            for (const key of partitions.map(partitionKey)) owned.delete(key)
+            events.push(`lost ${partitions.map(partitionKey).join(" ")}`)
+          }),
+        failed: (error) => Effect.sync(() => void errors.push(error))
+      }
+    ).pipe(Scope.provide(scope))
     return Object.assign(joined, { membership, leave: Scope.close(scope, Exit.void) }) as Joined
   })

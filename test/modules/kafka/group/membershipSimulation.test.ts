@@ -2,7 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Logger, Random } from "effect"
 import { TestClock } from "effect/testing"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { passing } from "../../../kit/passing.ts"
 import { Dice } from "../../../simulation/dice.ts"
 import { AssigningCoordinator } from "./assigningCoordinator.ts"
@@ -116,7 +116,7 @@ const simulate = (steps: ReadonlyArray<Step>, seed: number) =>
 describe("members of one group, under random joins, losses and delays", () => {
   it("never share a partition, and eventually own all partitions", async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(step, { minLength: 3, maxLength: 25, size: "max" }),
         fc.nat(),
         (steps, seed) => Effect.runPromise(simulate(steps, seed).pipe(Effect.scoped, Effect.provide(TestClock.layer())))

@@ -22,10 +22,13 @@ describe("consumer settings", () => {
     }))
 
   for (
-    const [key, value] of [["isolation.level", "dirty"], ["auto.offset.reset", "newest"], ["fetch.max.bytes", "many"], [
-      "max.partition.fetch.bytes",
-      0
-    ], ["fetch.max.wait.ms", -1]] as const
+    const [key, value] of [
+      ["isolation.level", "dirty"],
+      ["auto.offset.reset", "newest"],
+      ["fetch.max.bytes", "many"],
+      ["max.partition.fetch.bytes", 0],
+      ["fetch.max.wait.ms", -1]
+    ] as const
   ) {
     it.effect(`${key}=${value} is rejected with the key, the value and the allowed values`, () =>
       Effect.gen(function*() {

@@ -1,5 +1,5 @@
 import { randomBytes } from "node:crypto"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { assert, describe, it } from "vitest"
 import { copyDelivery } from "../../../../src/mirror/copy/copy.ts"
 import { type CopiedDelivery, type CopyRules, type Output, sourceOffset } from "../../../../src/mirror/copy/copyUnit.ts"
@@ -84,14 +84,17 @@ describe("copying a delivery", () => {
       plain
     )
     assert.deepStrictEqual(values(copied), ["v12", "v15", "v20"])
-    assert.deepStrictEqual(accepted(copied), [{ first: 12, last: 12 }, { first: 15, last: 15 }, {
-      first: 20,
-      last: 20
-    }])
-    assert.deepStrictEqual(gaps(copied), [{ first: 10, last: 11 }, { first: 13, last: 14 }, { first: 16, last: 19 }, {
-      first: 21,
-      last: 30
-    }])
+    assert.deepStrictEqual(accepted(copied), [
+      { first: 12, last: 12 },
+      { first: 15, last: 15 },
+      { first: 20, last: 20 }
+    ])
+    assert.deepStrictEqual(gaps(copied), [
+      { first: 10, last: 11 },
+      { first: 13, last: 14 },
+      { first: 16, last: 19 },
+      { first: 21, last: 30 }
+    ])
   })
 
   it("acknowledges a range without batches as a gap, so the group can advance", async () => {
@@ -103,10 +106,11 @@ describe("copying a delivery", () => {
       ...rec(1),
       key: null,
       value: Buffer.alloc(0),
-      headers: [{ key: Buffer.from([0xff, 0xfe]), value: null }, { key: Buffer.from("a"), value: Buffer.from("1") }, {
-        key: Buffer.from("a"),
-        value: Buffer.from("2")
-      }]
+      headers: [
+        { key: Buffer.from([0xff, 0xfe]), value: null },
+        { key: Buffer.from("a"), value: Buffer.from("1") },
+        { key: Buffer.from("a"), value: Buffer.from("2") }
+      ]
     }
     const copied = await copyDelivery(delivery([[1, 1]], [storedBatch([rec(0), odd, rec(2, null)], "gzip")]), plain)
     const [found] = copied.units.flatMap((unit) => unit.outputs.flatMap((output) => decodeRecords(view(output))))
@@ -150,15 +154,15 @@ describe("consecutive small batches", () => {
     assert.deepStrictEqual([0, 1, 2].map((n) => sourceOffset(output, n)), [10, 11, 13])
     assert.deepStrictEqual(accepted(copied), [{ first: 10, last: 11 }, { first: 13, last: 13 }])
     assert.deepStrictEqual(gaps(copied), [{ first: 12, last: 12 }, { first: 14, last: 14 }])
-    assert.deepStrictEqual([copied.units[0]?.oldestTimestamp, copied.units[0]?.newestTimestamp], [
-      rec(10).timestamp,
-      rec(13).timestamp
-    ])
+    assert.deepStrictEqual(
+      [copied.units[0]?.oldestTimestamp, copied.units[0]?.newestTimestamp],
+      [rec(10).timestamp, rec(13).timestamp]
+    )
   })
 
   it("keep their records' order, timestamps, keys, values and headers with every codec", async () => {
     await fc.assert(
-      fc.asyncProperty(fc.array(anyRecords, { minLength: 2, maxLength: 6 }), anyCodec, async (lists, codec) => {
+      fc.property(fc.array(anyRecords, { minLength: 2, maxLength: 6 }), anyCodec, async (lists, codec) => {
         let next = 0
         const all = lists.map((records) => records.map((record) => ({ ...record, offset: next++ })))
         const copied = await copyDelivery(
@@ -301,10 +305,10 @@ describe("copying through transforms", () => {
     }])
     const copied = await copyDelivery(delivery([[0, 2]], [storedBatch([rec(0), rec(1), rec(2)])]), { ...plain, chain })
     assert.strictEqual(copied.units.length, 1)
-    assert.deepStrictEqual(copied.units[0]?.outputs.map((o) => [o.topic, o.recordCount]), [["east.orders", 2], [
-      "other",
-      1
-    ]])
+    assert.deepStrictEqual(copied.units[0]?.outputs.map((o) => [o.topic, o.recordCount]), [
+      ["east.orders", 2],
+      ["other", 1]
+    ])
   })
 
   it("fails only the record that a transform rejects, and mirrors the others", async () => {
@@ -352,7 +356,7 @@ describe("every acquired offset is accounted for exactly once", () => {
   })
   it("for any batches, gaps, acquired ranges and failures", async () => {
     await fc.assert(
-      fc.asyncProperty(model, async ({ acquired, batches, failures, withChain }) => {
+      fc.property(model, async ({ acquired, batches, failures, withChain }) => {
         let offset = 0
         const stored: Array<Buffer> = []
         const present = new Set<number>()
@@ -404,9 +408,12 @@ describe("splitting a batch that the target rejects", () => {
       if (output.recordCount > 1) return halveOutput(output).flatMap(leaves)
       return [[sourceOffset(output, 0), decodeRecords(view(output))[0]?.value?.toString() ?? ""]]
     }
-    assert.deepStrictEqual(leaves(copied.units[0]?.outputs[0] as Output), [[10, "v10"], [11, "v11"], [12, "v12"], [
-      13,
-      "v13"
-    ], [14, "v14"]])
+    assert.deepStrictEqual(leaves(copied.units[0]?.outputs[0] as Output), [
+      [10, "v10"],
+      [11, "v11"],
+      [12, "v12"],
+      [13, "v13"],
+      [14, "v14"]
+    ])
   })
 })

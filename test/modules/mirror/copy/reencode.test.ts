@@ -1,4 +1,4 @@
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { assert, describe, it } from "vitest"
 import { copyDelivery } from "../../../../src/mirror/copy/copy.ts"
 import type { CopiedDelivery, CopyRules } from "../../../../src/mirror/copy/copyUnit.ts"
@@ -39,7 +39,7 @@ const values = (copied: CopiedDelivery): ReadonlyArray<string | undefined> =>
 describe("transforms that need only the envelope", () => {
   it("produce the same bytes as when they receive whole records", async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(anyTransform, { maxLength: 3 }),
         fc.boolean(),
         anyRecords,
@@ -48,9 +48,10 @@ describe("transforms that need only the envelope", () => {
           const chain = makeChain(transforms)
           assert.isDefined(chain.onEnvelope)
           const whole: TransformChain = { apply: chain.apply }
-          const given = delivery([[records[0]?.offset ?? 0, records.at(-1)?.offset ?? 0]], [
-            storedBatch(records, codec)
-          ])
+          const given = delivery(
+            [[records[0]?.offset ?? 0, records.at(-1)?.offset ?? 0]],
+            [storedBatch(records, codec)]
+          )
           const ends = { sourceId: "east", targetId: "west" }
           const [light, plain] = provenance
             ? [withProvenance(chain, ends, "orders"), withProvenance(whole, ends, "orders")]

@@ -62,9 +62,15 @@ describe("the Avro example", () => {
   })
 
   it("requests a retry until the registry itself says that it lacks the schema", async () => {
-    const mask = await openMask(["reset", [503, {}], [401, { error_code: 401 }], [404, {}], [404, {
-      error_code: 40403
-    }]])
+    const mask = await openMask([
+      "reset",
+      [503, {}],
+      [401, { error_code: 401 }],
+      [404, {}],
+      [404, {
+        error_code: 40403
+      }]
+    ])
     for (const expected of ["retry", "retry", "retry", "retry", "UnknownSchema"]) {
       assert.strictEqual(await mask(encode(1)), expected)
     }

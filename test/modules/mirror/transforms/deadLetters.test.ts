@@ -21,9 +21,11 @@ describe("the dead-letter topic", () => {
     () =>
       Effect.gen(function*() {
         const world = yield* makeOrdersWorld({ ...MASKING, "errors.deadletterqueue.context.headers.enable": true })
-        world.east.append("orders", 0, [{ value: `{"card":"secret"}` }, { key: "secret", value: "secret" }, {
-          value: null
-        }])
+        world.east.append("orders", 0, [
+          { value: `{"card":"secret"}` },
+          { key: "secret", value: "secret" },
+          { value: null }
+        ])
         assert.include((yield* world.check(RECORD)).flows[0]?.warnings.join(), "payload unmasked")
         assert.notInclude((yield* world.check({})).flows[0]?.warnings.join(), "payload unmasked")
         yield* mirror(world)
@@ -90,15 +92,15 @@ describe("the dead-letter topic", () => {
         world.append("orders", 0, randomBytes(10_000).toString("base64"), "{}")
         yield* Effect.scoped(Effect.andThen(
           world.run,
-          world.until("the advice", () =>
-            world.lines.some((line) => /blocked.*offset 1.*errors.deadletterqueue.content: position/.test(line)))
+          world.until(
+            "the advice",
+            () => world.lines.some((line) => /blocked.*offset 1.*errors.deadletterqueue.content: position/.test(line))
+          )
         ))
         assert.deepStrictEqual(world.values("east.orders"), [])
         yield* mirror(world, POSITION)
         assert.deepStrictEqual(
-          readTarget(world, "dead").map(({ value }) =>
-            value?.length
-          ),
+          readTarget(world, "dead").map(({ value }) => value?.length),
           [200_000, 0]
         )
         assert.deepStrictEqual(world.values("east.orders"), ["{}"])

@@ -21,17 +21,20 @@ describe("the lookup example", () => {
 
   it.live("can be sampled without a write, and then runs, is measured and verifies", () =>
     Effect.gen(function*() {
-      const { url } = yield* Effect.acquireRelease(Effect.promise(() => startService(0)), ({ server }) =>
-        Effect.sync(() => server.close()))
+      const { url } = yield* Effect.acquireRelease(
+        Effect.promise(() => startService(0)),
+        ({ server }) => Effect.sync(() => server.close())
+      )
       const world = yield* makeOrdersWorld({
         ...parse(readFileSync(join(folder, "lookup.yaml"), "utf8")).flows[0],
         "transforms.tier.path": join(folder, "lookup/addTier.mts"),
         "transforms.tier.params.url": url
       })
-      world.east.append("orders", 0, [{ key: "alice", value: `{"card":4111}` }, { value: "text" }, {
-        key: "bob",
-        value: "{}"
-      }])
+      world.east.append("orders", 0, [
+        { key: "alice", value: `{"card":4111}` },
+        { value: "text" },
+        { key: "bob", value: "{}" }
+      ])
       const topicsBefore = [...world.west.state.topics.keys()]
       const text = renderCheck(yield* checkService(yield* world.config({}), { sample: 2 }))
       assert.match(text, /orders-0 offset 0\s+before .*key alice\s+value {"card":4111}/)
@@ -41,8 +44,7 @@ describe("the lookup example", () => {
       assert.deepStrictEqual([...world.west.state.topics.keys()], topicsBefore)
 
       yield* world.run
-      yield* world.until("the copies", () =>
-        world.values("east.orders").length === 2)
+      yield* world.until("the copies", () => world.values("east.orders").length === 2)
       assert.deepStrictEqual(readTarget(world, "east.orders").map(({ headers }) => String(headers[0]?.value)), [
         "gold",
         "silver"

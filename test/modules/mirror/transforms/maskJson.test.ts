@@ -1,5 +1,5 @@
 import { Effect } from "effect"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { createHmac } from "node:crypto"
 import { assert, describe, it } from "vitest"
 import { buildChain } from "../../../../src/mirror/transforms/build.ts"
@@ -192,9 +192,9 @@ describe("MaskJson, on random documents", () => {
 
   it.each([["fields", path], ["keep", keptPath]])(
     "with %s, agrees with a model that parses them",
-    (setting, onePath) => {
+    async (setting, onePath) => {
       const paths = fc.array(onePath, { minLength: 1, maxLength: 4 })
-      fc.assert(
+      await fc.assert(
         fc.property(
           arbitraryDocument(name),
           paths,
@@ -213,9 +213,9 @@ describe("MaskJson, on random documents", () => {
     }
   )
 
-  it("with keep, never passes a field that is added anywhere", () => {
+  it("with keep, never passes a field that is added anywhere", async () => {
     const paths = fc.array(path, { minLength: 1, maxLength: 6 })
-    fc.assert(
+    await fc.assert(
       fc.property(
         arbitraryDocument(fc.oneof(name, fc.constant("added"))),
         paths,

@@ -1,4 +1,4 @@
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { assert, it } from "vitest"
 import { MaskCounts } from "../../../../src/metrics/maskCounts.ts"
 import { makeMask } from "../../../../src/mirror/transforms/maskJson.ts"
@@ -59,10 +59,12 @@ const settings = fc.tuple(
     fc.record({ fields: listOf(path) }),
     fc.record({ keep: listOf(fc.oneof(path, path.map((text) => `${text}.*`))) })
   ),
-  fc.constantFrom<Record<string, string>>({}, { replacement: "é\"*" }, { "replace.with": "blank" }, {
-    "replace.with": "hash",
-    "hash.secret": "sixteen-or-more-characters"
-  }),
+  fc.constantFrom<Record<string, string>>(
+    {},
+    { replacement: "é\"*" },
+    { "replace.with": "blank" },
+    { "replace.with": "hash", "hash.secret": "sixteen-or-more-characters" }
+  ),
   fc.record({ "schema.id.prefix": fc.constantFrom("true", "false") })
 ).map((parts) => new Map(parts.flatMap((part) => Object.entries<string>(part))))
 
@@ -80,13 +82,13 @@ const maskAll = (make: typeof makeMask, params: Map<string, string>, values: Rea
   return { results: results.map((result) => result?.toString("latin1")), counts: counts.list() }
 }
 
-it("MaskJson gives the bytes, errors and match counts of a mask that parses the text", () => {
+it("MaskJson gives the bytes, errors and match counts of a mask that parses the text", async () => {
   const seen = new Set<string>()
   const property = fc.property(settings, fc.array(value, { minLength: 10, maxLength: 10 }), (params, values) => {
     const expected = maskAll(makeTextMask, params, values)
     assert.deepStrictEqual(maskAll(makeMask, params, values), expected)
     for (const result of expected.results) seen.add(result?.startsWith("InvalidJson") === true ? result : "masked")
   })
-  fc.assert(property, { seed: 31, numRuns: 1_000 })
+  await fc.assert(property, { seed: 31, numRuns: 1_000 })
   assert.strictEqual(seen.size, 4)
 })

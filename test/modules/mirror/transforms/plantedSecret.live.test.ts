@@ -1,6 +1,6 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { checkService, promote, verify } from "../../../../src/index.ts"
 import { decodeRecords } from "../../../../src/kafka/wire/batch/records.ts"
 import { DEAD_LETTERS, makeOrdersWorld, serveFlow } from "./world.ts"
@@ -9,14 +9,17 @@ const PLANTED = "41115555"
 const HASH_SECRET = "the-key-of-the-hash"
 
 /** Values with the secret in unlisted fields, and values that are cut short or encoded twice. */
-const drawValues = (): ReadonlyArray<string> => {
+const drawValues = (): Promise<ReadonlyArray<string>> => {
   const secret = fc.constantFrom<unknown>(PLANTED, Number(PLANTED), [PLANTED], { id: PLANTED })
-  const document = fc.record({
-    id: fc.oneof(fc.nat(9), fc.record({ card: secret }), fc.tuple(fc.record({ card: secret }))),
-    customer: fc.oneof(fc.record({ tier: fc.nat(9), card: secret }), secret),
-    Id: secret,
-    added: secret
-  }, { requiredKeys: [] }).map((one) => JSON.stringify(one))
+  const document = fc.record(
+    {
+      id: fc.oneof(fc.nat(9), fc.record({ card: secret }), fc.tuple(fc.record({ card: secret }))),
+      customer: fc.oneof(fc.record({ tier: fc.nat(9), card: secret }), secret),
+      Id: secret,
+      added: secret
+    },
+    { requiredKeys: [] }
+  ).map((one) => JSON.stringify(one))
   const broken = document.chain((text) =>
     fc.constantFrom(text.slice(0, -1), JSON.stringify(text), `\0\0\0\0\u0001${text}`)
   )
@@ -45,7 +48,7 @@ describe.concurrent("a secret in a field that keep does not list", () => {
             "transforms.mask.keep": "id, customer.tier",
             ...flow
           })
-          const values = drawValues()
+          const values = yield* Effect.promise(drawValues)
           assert.isAbove(values.filter((value) => value.includes(PLANTED)).length, values.length / 2)
           world.append("orders", 0, ...values)
           const service = yield* serveFlow(world)

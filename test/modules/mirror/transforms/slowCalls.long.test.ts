@@ -85,9 +85,10 @@ describe("a slow transform", () => {
       Effect.gen(function*() {
         const cluster = yield* makeEmbedded({ kip1289: true })
         const address = { "bootstrap.servers": (yield* serve(cluster)).bootstrap }
-        const world = yield* makeFlowWorld({ ...PROVIDED, ...flow, topics: ["orders"], "tasks.max": 4 }, {
-          clusters: { east: address, west: address }
-        })
+        const world = yield* makeFlowWorld(
+          { ...PROVIDED, ...flow, topics: ["orders"], "tasks.max": 4 },
+          { clusters: { east: address, west: address } }
+        )
         cluster.createTopic("orders")
         cluster.append("orders", 0, numbers(600).map((value) => ({ value })))
         const { calls, provide } = makeLookup()

@@ -47,11 +47,11 @@ describe("the holes of a share partition", () => {
     }])
   })
 
-  it("match the rule, offset by offset", () => {
+  it("match the rule, offset by offset", async () => {
     const ranges = fc.array(fc.record({ first: fc.nat(60), size: fc.nat(8) }), { maxLength: 5 }).map((list) =>
       rangeSet(list.map(({ first, size }) => ({ first, last: first + size })))
     )
-    fc.assert(
+    await fc.assert(
       fc.property(
         ranges,
         fc.nat(70),

@@ -273,11 +273,12 @@ const moveGroup = (world: FlowWorld, offset: number) =>
   Effect.scoped(Effect.gen(function*() {
     const cluster = yield* world.east.cluster("operator")
     const partition = { partitionIndex: 0, committedOffset: offset, committedMetadata: "" }
-    yield* cluster.request({ kind: "group", key: "flow" }, offsetCommit, {
-      groupId: "flow",
-      memberId: "",
-      topics: [{ name: TOPIC, partitions: [partition] }]
-    }, { maxVersion: 9 })
+    yield* cluster.request(
+      { kind: "group", key: "flow" },
+      offsetCommit,
+      { groupId: "flow", memberId: "", topics: [{ name: TOPIC, partitions: [partition] }] },
+      { maxVersion: 9 }
+    )
   }))
 
 describe("consumer mode: the ledger decides where a partition starts", () => {

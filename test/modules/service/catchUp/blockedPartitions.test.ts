@@ -70,9 +70,8 @@ describe("a partition with a record that the target refuses", () => {
       const places = new BlockedPartitions(state, () => null)
       const events = makeLaneReporter(state, metrics, (topic) => `east.${topic}`, () => undefined)
       const given = delivery([[0, 0]], [storedBatch([rec(0)])])
-      const units = (yield* Effect.promise(() =>
-        copyDelivery(given, { targetTopic: "t", chain: null, ordered: false })
-      )).units
+      const units =
+        (yield* Effect.promise(() => copyDelivery(given, { targetTopic: "t", chain: null, ordered: false }))).units
       const abandonReason = Effect.map(nowMs, (now) => places.abandonReason("orders-0", now))
       events.rejected(given)
       for (const unit of units) events.mirrored(given, unit, 0)

@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { ackBatches, type AckBatch, type WireAckType } from "../../../../src/share/ack/ackBatches.ts"
 
 /** The acknowledge types of KIP-932 and KIP-1222. */
@@ -31,8 +31,8 @@ const bytes = (batches: ReadonlyArray<AckBatch>): number =>
   batches.reduce((sum, b) => sum + 18 + b.acknowledgeTypes.length, 0)
 
 describe("acknowledgement batches", () => {
-  it("encode each acknowledged offset with its type, and no other offset", () => {
-    fc.assert(fc.property(ranges, (list) => {
+  it("encode each acknowledged offset with its type, and no other offset", async () => {
+    await fc.assert(fc.property(ranges, (list) => {
       const expected = [...list].sort((a, b) => a.first - b.first)
         .flatMap((r) =>
           Array.from({ length: r.last - r.first + 1 }, (_, i) => [r.first + i, TYPE_CODES[r.type]] as const)
@@ -40,8 +40,8 @@ describe("acknowledgement batches", () => {
       assert.deepStrictEqual(spelled(ackBatches(list)), expected)
     }))
   })
-  it("are valid for a broker: ascending, disjoint, with one type or one per offset", () => {
-    fc.assert(fc.property(ranges, (list) => {
+  it("are valid for a broker: ascending, disjoint, with one type or one per offset", async () => {
+    await fc.assert(fc.property(ranges, (list) => {
       let next = 0
       for (const b of ackBatches(list)) {
         assert.isAtLeast(b.firstOffset, next)
@@ -51,32 +51,31 @@ describe("acknowledgement batches", () => {
       }
     }))
   })
-  it("are never larger than one batch per range", () => {
-    fc.assert(fc.property(ranges, (list) => {
+  it("are never larger than one batch per range", async () => {
+    await fc.assert(fc.property(ranges, (list) => {
       assert.isAtMost(bytes(ackBatches(list)), list.length * 19)
     }))
   })
   it("merge adjacent ranges of one type, in any input order", () => {
     assert.deepStrictEqual(
-      ackBatches([{ first: 10, last: 19, type: "accept" }, { first: 0, last: 9, type: "accept" }, {
-        first: 21,
-        last: 21,
-        type: "accept"
-      }]),
-      [{ firstOffset: 0, lastOffset: 19, acknowledgeTypes: [1] }, {
-        firstOffset: 21,
-        lastOffset: 21,
-        acknowledgeTypes: [1]
-      }]
+      ackBatches([
+        { first: 10, last: 19, type: "accept" },
+        { first: 0, last: 9, type: "accept" },
+        { first: 21, last: 21, type: "accept" }
+      ]),
+      [
+        { firstOffset: 0, lastOffset: 19, acknowledgeTypes: [1] },
+        { firstOffset: 21, lastOffset: 21, acknowledgeTypes: [1] }
+      ]
     )
   })
   it("encode alternating single offsets as one list of types", () => {
     assert.deepStrictEqual(
-      ackBatches([{ first: 0, last: 0, type: "accept" }, { first: 1, last: 1, type: "gap" }, {
-        first: 2,
-        last: 2,
-        type: "reject"
-      }]),
+      ackBatches([
+        { first: 0, last: 0, type: "accept" },
+        { first: 1, last: 1, type: "gap" },
+        { first: 2, last: 2, type: "reject" }
+      ]),
       [{ firstOffset: 0, lastOffset: 2, acknowledgeTypes: [1, 0, 3] }]
     )
   })

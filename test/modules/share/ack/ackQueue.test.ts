@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { AckQueue, type AckResult, makeTicket, completeTicketIfDone } from "../../../../src/share/ack/ackQueue.ts"
 import { Hold } from "../../../../src/share/acquiredRecords.ts"
 import * as Code from "../../../../src/kafka/wire/protocol/errorCodes.ts"
@@ -50,8 +50,8 @@ describe("the acknowledgement queue", () => {
     assert.sameDeepMembers(listRanges(false), [[0, 4], [10, 19]])
   })
 
-  it("a lost lock fails only its own range, however many ranges share the request", () => {
-    fc.assert(
+  it("a lost lock fails only its own range, however many ranges share the request", async () => {
+    await fc.assert(
       fc.property(
         fc.uniqueArray(fc.integer({ min: 0, max: 99 }), { maxLength: 8 }),
         fc.integer({ min: 1, max: 25 }),

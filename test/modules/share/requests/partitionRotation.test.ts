@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import type { FetchSummary, PartitionBytes } from "../../../../src/share/requests/laggingPartitions.ts"
 import { PartitionRotation } from "../../../../src/share/requests/partitionRotation.ts"
 import { partitionKey, type TopicIdPartition } from "../../../../src/share/shareSession.ts"
@@ -226,12 +226,12 @@ describe("partition rotation", () => {
     assert.isBelow(drain(logs).fetches, 60)
   })
 
-  it("returns records within a few fetches for any batch sizes", () => {
+  it("returns records within a few fetches for any batch sizes", async () => {
     const sizes = fc.array(fc.array(fc.integer({ min: 1, max: 2 * MAX_BYTES }), { maxLength: 10 }), {
       minLength: 1,
       maxLength: 100
     })
-    fc.assert(fc.property(sizes, (all) => {
+    await fc.assert(fc.property(sizes, (all) => {
       const { mostEmpty } = drain(logsOf(all))
       // One of them may be a probe of silent partitions.
       assert.isAtMost(mostEmpty, Math.ceil(Math.log2(all.length)) + 2)

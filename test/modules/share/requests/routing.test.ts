@@ -58,10 +58,13 @@ describe("routing share partitions", () => {
   itVirtual("takes the leader from a hint, and refreshes the metadata otherwise", () =>
     Effect.gen(function*() {
       const learned: Array<unknown> = []
-      const member = makeMember({}, {
-        topicById: () => Effect.succeed(makeTopic("orders", [1])),
-        learnLeader: (...hint: Array<unknown>) => Effect.sync(() => learned.push(hint))
-      })
+      const member = makeMember(
+        {},
+        {
+          topicById: () => Effect.succeed(makeTopic("orders", [1])),
+          learnLeader: (...hint: Array<unknown>) => Effect.sync(() => learned.push(hint))
+        }
+      )
       const leader = { id: 2, epoch: 1 }
       const endpoint = { id: 2, host: "b", port: 2, rack: null }
       member.core.reroute({ topic: "a", partition: 0, leader, endpoint })

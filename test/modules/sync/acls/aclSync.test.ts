@@ -50,10 +50,10 @@ describe("a copied ACL", () => {
       const { east, sync, west } = yield* makeAccessWorld(STRICT, ...acls, "ALLOW bob READ topic orders")
       west.reject = (acl) => isDeny(acl) ? POLICY_VIOLATION : 0
       yield* sync()
-      assert.deepStrictEqual([west.allows("alice READ topic orders"), west.allows("bob READ topic orders")], [
-        false,
-        true
-      ])
+      assert.deepStrictEqual(
+        [west.allows("alice READ topic orders"), west.allows("bob READ topic orders")],
+        [false, true]
+      )
       west.reject = () => 0
       yield* sync()
       east.remove(...acls)

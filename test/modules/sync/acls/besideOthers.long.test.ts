@@ -1,7 +1,7 @@
 /** Random grants and revocations on the source, while the target has another team's topics and a promoted one. */
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { type Acl, aclKey, describeAcl, isAllow, isOnTopics, READ } from "../../../../src/sync/acls/acl.ts"
 import { type AclFacts, planAcls } from "../../../../src/sync/acls/aclPlan.ts"
 import { AclIndex, coversPattern } from "../../../../src/sync/acls/authorizer.ts"
@@ -161,6 +161,6 @@ it.effect(
           checkRound(base, target, [...source.values()], situation)
         }
       })
-      fc.assert(property, { seed: 20270101, numRuns: 500 })
+      yield* Effect.promise(() => fc.assert(property, { seed: 20270101, numRuns: 500 }))
     })
 )

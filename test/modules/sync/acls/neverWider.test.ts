@@ -1,7 +1,7 @@
 /** No plan, stopped after any single ACL, allows what the source denies or opens a resource of the target. */
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import {
   type Acl,
   dedupeAcls,
@@ -124,5 +124,5 @@ it.effect.each<Plain>([
       const second = [...first.filter((_, n) => n % 2 === 0), ...added]
       for (const source of [first, second]) checkPass(base, target, dedupeAcls(source.map(parseAcl)))
     })
-    fc.assert(property, { seed: 20261227, numRuns: 150 })
+    yield* Effect.promise(() => fc.assert(property, { seed: 20261227, numRuns: 150 }))
   }))

@@ -119,10 +119,10 @@ describe("topic config sync", () => {
         onChange: () => undefined
       })
       assert.strictEqual(changed, 2)
-      assert.deepStrictEqual([settings(west, "east.a"), settings(west, "east.b")], [
-        { "retention.ms": "1000" },
-        { "retention.ms": "2000" }
-      ])
+      assert.deepStrictEqual(
+        [settings(west, "east.a"), settings(west, "east.b")],
+        [{ "retention.ms": "1000" }, { "retention.ms": "2000" }]
+      )
       assert.lengthOf(problems, 1)
       assert.match(
         problems[0] ?? "",

@@ -37,12 +37,14 @@ itVirtual(
     Effect.gen(function*() {
       const logs = new UncheckedLogs()
       logs.checkWith(({ topic }) => topic.source !== "orders")
-      assert.deepStrictEqual([
-        ...yield* Effect.timeout(findUncheckedLogs(logs.findIntact, TOPICS, OFFSETS), "5 seconds")
-      ], ["orders-0"])
-      assert.deepStrictEqual([...yield* Effect.timeout(findUncheckedLogs(logs.findIntact, TOPICS, OFFSETS), 10)], [
-        "orders-0"
-      ])
+      assert.deepStrictEqual(
+        [...yield* Effect.timeout(findUncheckedLogs(logs.findIntact, TOPICS, OFFSETS), "5 seconds")],
+        ["orders-0"]
+      )
+      assert.deepStrictEqual(
+        [...yield* Effect.timeout(findUncheckedLogs(logs.findIntact, TOPICS, OFFSETS), 10)],
+        ["orders-0"]
+      )
       logs.checkWith(() => true)
       assert.isEmpty(yield* findUncheckedLogs(logs.findIntact, TOPICS, OFFSETS))
     })

@@ -121,10 +121,10 @@ describe("a group that lags among MirrorMaker's copies", () => {
         yield* world.takeOver
         for (const group of ["failed-back", "second-site"]) yield* world.commit(east, group, 9)
         yield* world.catchUp
-        assert.deepStrictEqual([west.unread("failed-back", "trips"), west.unread("second-site", "trips")], [
-          "j",
-          "defghij"
-        ])
+        assert.deepStrictEqual(
+          [west.unread("failed-back", "trips"), west.unread("second-site", "trips")],
+          ["j", "defghij"]
+        )
       })
   )
 

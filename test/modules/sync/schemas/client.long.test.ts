@@ -68,8 +68,10 @@ describe.concurrent("the registry client", () => {
       const [double, issuer] = [yield* scopedRegistry(), yield* scopedRegistry()]
       issuer.intercept = () => ({ status: 200, body: { access_token: "issued", expires_in: 600 } })
       const headersWith = (settings: Plain, url = double.url) =>
-        Effect.map(Effect.flatMap(connect(url, settings), (client) => client.subjects()), () =>
-          double.requests.at(-1)?.headers)
+        Effect.map(
+          Effect.flatMap(connect(url, settings), (client) => client.subjects()),
+          () => double.requests.at(-1)?.headers
+        )
       const sasl = { "sasl.mechanism": "PLAIN", "sasl.username": "kafka", "sasl.password": "pw" }
       for (
         const [settings, expected] of [
@@ -93,9 +95,7 @@ describe.concurrent("the registry client", () => {
       })
       assert.deepInclude(oauth, { "authorization": "Bearer issued", "target-sr-cluster": "lsrc-1" })
       assert.deepStrictEqual(
-        issuer.requests.map(({ headers }) =>
-          headers.authorization
-        ),
+        issuer.requests.map(({ headers }) => headers.authorization),
         [basic("id:secret")]
       )
     }))

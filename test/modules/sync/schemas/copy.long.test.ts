@@ -87,9 +87,11 @@ describe.concurrent("in both modes", () => {
         const flow = { "schemas.mode": mode, "schemas.subjects": [".*"], "replication.policy": policy }
         const prefix = (alias: string) => policy === "identity" ? "" : `${alias}.`
         const out = yield* openProcess(both, flow, { orders: `${prefix("east")}orders` })
-        const back = yield* openProcess(both, { ...flow, source: "west", target: "east" }, {
-          users: `${prefix("west")}users`
-        })
+        const back = yield* openProcess(
+          both,
+          { ...flow, source: "west", target: "east" },
+          { users: `${prefix("west")}users` }
+        )
         for (const { pass } of [out, back, out, back]) assert.isEmpty(yield* pass())
         assert.deepStrictEqual([both.east, both.west].map(({ ids }) => Object.values(ids).flat().length), [4, 4])
       })

@@ -1,6 +1,6 @@
 /** Finding and replacing schema ids in single records. */
 import avro from "avsc"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { assert, describe, it } from "vitest"
 import { IdRewriter, UnknownSchemaId } from "../../../../src/sync/schemas/idRewriter.ts"
 import { makeBodyCheck } from "../../../../src/sync/schemas/bodyChecks.ts"
@@ -60,7 +60,7 @@ describe("rewriting a record", () => {
     ]
   ])("%s", (_name, given, expected) => assert.deepStrictEqual(makeRewriter().rewrite(given), expected))
 
-  it("gives the same bytes in place, or declines", () => {
+  it("gives the same bytes in place, or declines", async () => {
     const prefixes = [
       "",
       "00",
@@ -81,7 +81,7 @@ describe("rewriting a record", () => {
       records.next()
       return records
     }
-    fc.assert(
+    await fc.assert(
       fc.property(fc.tuple(bytes, bytes, headers).map((parts) => record(...parts)), (given) => {
         const rewritten = makeRewriter().rewrite(given)
         const { bytes: actual, keyAt } = open(given)
@@ -138,7 +138,7 @@ describe("the bytes after an id", () => {
     }
   )
 
-  it("accepts every value that an Avro library writes, and none with a byte more", () => {
+  it("accepts every value that an Avro library writes, and none with a byte more", async () => {
     const map = { type: "map", values: { type: "array", items: "double" } }
     const schema = fields("long", "float", "bytes", map, ["null", "string"], { type: "fixed", name: "F", size: 40 })
     const type = avro.Type.forSchema(schema as avro.Schema)
@@ -151,7 +151,7 @@ describe("the bytes after an id", () => {
       f4: fc.option(fc.string()),
       f5: fc.constant(Buffer.alloc(40))
     })
-    fc.assert(
+    await fc.assert(
       fc.property(
         values,
         (value) => check(type.toBuffer(value)) && !check(Buffer.concat([type.toBuffer(value), hex("00")]))

@@ -96,8 +96,8 @@ const NOTES = {
 } as const
 
 describe("ledger entries", () => {
-  it("survive an encoding round trip with any content", () => {
-    fc.assert(fc.property(entry, (value) => {
+  it("survive an encoding round trip with any content", async () => {
+    await fc.assert(fc.property(entry, (value) => {
       assert.deepStrictEqual(decodeEntry(encodeEntry(value)), value)
     }))
   })
@@ -127,15 +127,15 @@ describe("ledger entries", () => {
     assert.match(refused(Buffer.concat([encodeEntry(DONE), Buffer.from([0])])), /1 bytes follow/)
   })
 
-  it("are rejected if truncated at any byte", () => {
-    fc.assert(fc.property(entry, fc.double({ min: 0, max: 0.999, noNaN: true }), (value, share) => {
+  it("are rejected if truncated at any byte", async () => {
+    await fc.assert(fc.property(entry, fc.double({ min: 0, max: 0.999, noNaN: true }), (value, share) => {
       const bytes = encodeEntry(value)
       assert.notStrictEqual(refused(bytes.subarray(0, Math.floor(bytes.length * share))), "accepted")
     }))
   })
 
-  it("decode from arbitrary bytes to an entry or a ProtocolError", () => {
-    fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), fc.boolean(), (bytes, framed) => {
+  it("decode from arbitrary bytes to an entry or a ProtocolError", async () => {
+    await fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), fc.boolean(), (bytes, framed) => {
       const buffer = Buffer.from(bytes)
       if (framed && buffer.length > 1) buffer.set([1, 1 + (buffer[1] as number) % 2])
       refused(buffer)
@@ -149,8 +149,8 @@ describe("ledger entries", () => {
     )
   })
 
-  it("of different slots have different keys", () => {
-    fc.assert(fc.property(uuid, uuid, fc.nat(20), fc.nat(20), (a, b, p, q) => {
+  it("of different slots have different keys", async () => {
+    await fc.assert(fc.property(uuid, uuid, fc.nat(20), fc.nat(20), (a, b, p, q) => {
       fc.pre(a !== b || p !== q)
       assert.notStrictEqual(
         slotKey({ clusterId: "c", topicId: a, partition: p }),
@@ -163,9 +163,9 @@ describe("ledger entries", () => {
 describe("the ledger topic's name", () => {
   const LEGAL = /^[a-zA-Z0-9._-]{1,249}$/
 
-  it("is legal and different for every flow name", () => {
+  it("is legal and different for every flow name", async () => {
     const seen = new Map<string, string>()
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.oneof(
           text,
@@ -188,8 +188,8 @@ describe("the ledger topic's name", () => {
     assert.strictEqual(ledgerTopicName("east->west"), "__onceover_ledger_east-_3Ewest")
   })
 
-  it("never collides in Kafka's metrics, where a dot is an underscore", () => {
-    fc.assert(fc.property(text, text, (a, b) => {
+  it("never collides in Kafka's metrics, where a dot is an underscore", async () => {
+    await fc.assert(fc.property(text, text, (a, b) => {
       fc.pre(a !== b)
       assert.notStrictEqual(ledgerTopicName(a).replaceAll(".", "_"), ledgerTopicName(b).replaceAll(".", "_"))
     }))

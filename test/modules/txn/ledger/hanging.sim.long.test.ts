@@ -2,7 +2,7 @@
 import { assert, describe, expect, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
 import { TestClock } from "effect/testing"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import type { Embedded } from "../../../kit/embedded/embedded.ts"
 import type { Binding } from "../../../../src/txn/binding.ts"
 import { delayedMarkers } from "../../../kit/delayedMarkers.ts"
@@ -94,7 +94,7 @@ const run = (version: 1 | 2, history: ReadonlyArray<Step>, network = delayedMark
 describe.each([1, 2] as const)("transaction version %i", (version) => {
   it("consumers and the ledger see exactly the committed transactions", () =>
     fc.assert(
-      fc.asyncProperty(fc.array(steps, { minLength: 3, maxLength: 8 }), (history) => run(version, history)),
+      fc.property(fc.array(steps, { minLength: 3, maxLength: 8 }), (history) => run(version, history)),
       { numRuns: 80 }
     ))
 

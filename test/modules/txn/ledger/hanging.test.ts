@@ -326,9 +326,14 @@ describe("an omitted marker", () => {
       // The request that kafka-transactions.sh sends.
       const topics = [{ name, partitionIndexes: [partition] }]
       const operator = yield* target.cluster("operator")
-      yield* passing(operator.request({ kind: "broker", id: 1 }, writeTxnMarkers, {
-        markers: [{ producerId, producerEpoch, transactionResult: false, topics, coordinatorEpoch }]
-      }, { maxVersion: 1 }))
+      yield* passing(
+        operator.request(
+          { kind: "broker", id: 1 },
+          writeTxnMarkers,
+          { markers: [{ producerId, producerEpoch, transactionResult: false, topics, coordinatorEpoch }] },
+          { maxVersion: 1 }
+        )
+      )
       yield* passing(binding.start)
       // Each of the lane's two producers commits another transaction.
       for (const offset of [1, 2]) assert.strictEqual(yield* commit(binding, offset), "committed")

@@ -167,14 +167,14 @@ describe("the ledger state", () => {
     )
   })
 
-  it("is the same after a snapshot of any prefix plus the rest as after the whole log", () => {
+  it("is the same after a snapshot of any prefix plus the rest as after the whole log", async () => {
     const step = fc.record({
       producer: fc.nat(2),
       first: fc.nat(30),
       length: fc.nat(4),
       outcome: fc.constantFrom("commit" as const, "abort" as const, "open" as const)
     })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 25 }), fc.double({ min: 0, max: 1, noNaN: true }), (steps, share) => {
         const whole = new Log()
         const batches: Array<DecodedBatch> = []
@@ -301,14 +301,14 @@ describe("the check before a commit (R5)", () => {
     ])
   })
 
-  it("agrees with a naive reading of any log", () => {
+  it("agrees with a naive reading of any log", async () => {
     const event = fc.record({
       producer: fc.integer({ min: 2, max: 4 }),
       first: fc.nat(12),
       length: fc.nat(3),
       outcome: fc.constantFrom("commit" as const, "abort" as const, null)
     })
-    fc.assert(fc.property(fc.array(event, { maxLength: 12 }), fc.nat(12), (events, first) => {
+    await fc.assert(fc.property(fc.array(event, { maxLength: 12 }), fc.nat(12), (events, first) => {
       const log = new Log()
       let committed = rangeSet([])
       const undecided: Array<{ readonly first: number; readonly last: number }> = []

@@ -80,14 +80,17 @@ const CASES: ReadonlyArray<Case> = [
 describe("an orphaned transaction of epoch 3", () => {
   it.effect.each(CASES)("leads to $steps if $when", ({ steps, ...given }) =>
     Effect.gen(function*() {
-      const { cluster, listBodies } = makeScriptedCluster({
-        DescribeProducers: [HANGING],
-        ListTransactions: [reportState("Empty")],
-        DescribeTransactions: [given.state ?? reportState("CompleteCommit")],
-        InitProducerId: [{ errorCode: 0 }],
-        WriteTxnMarkers: [reportMarker()],
-        ...given.script
-      }, { features: Effect.succeed(new Map([["transaction.version", given.version ?? 2]])) })
+      const { cluster, listBodies } = makeScriptedCluster(
+        {
+          DescribeProducers: [HANGING],
+          ListTransactions: [reportState("Empty")],
+          DescribeTransactions: [given.state ?? reportState("CompleteCommit")],
+          InitProducerId: [{ errorCode: 0 }],
+          WriteTxnMarkers: [reportMarker()],
+          ...given.script
+        },
+        { features: Effect.succeed(new Map([["transaction.version", given.version ?? 2]])) }
+      )
       const state = () => ({
         outcomeOf: () => given.inLedger ?? null,
         versionOf: (_producerId: number, epoch: number) => given.entries?.[epoch] ?? null,

@@ -27,13 +27,16 @@ const without = (cluster: Cluster, ids: () => boolean): Cluster => ({
 const mirror = (lane: Binding, offset: number) =>
   Effect.gen(function*() {
     const transaction = yield* lane.begin
-    yield* transaction.stage([{
-      topic: "orders",
-      topicId: "AAECAwQFBgcICQoLDA0ODw",
-      partition: 0,
-      first: offset,
-      last: offset
-    }], [])
+    yield* transaction.stage(
+      [{
+        topic: "orders",
+        topicId: "AAECAwQFBgcICQoLDA0ODw",
+        partition: 0,
+        first: offset,
+        last: offset
+      }],
+      []
+    )
     return (yield* transaction.commit).kind
   })
 

@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import {
   addSequence,
   MAX_PRODUCER_EPOCH,
@@ -289,8 +289,8 @@ const tape = fc.array(fc.nat(16 * 60), { maxLength: 200, size: "max" })
 const counts = fc.array(fc.integer({ min: 1, max: 5 }), { minLength: 1, maxLength: 14, size: "max" })
 
 describe("under any interleaving of requests, responses and losses", () => {
-  it("every batch is in the log exactly once, in order", () => {
-    fc.assert(
+  it("every batch is in the log exactly once, in order", async () => {
+    await fc.assert(
       fc.property(counts, tape, (batches, choices) => {
         const play = new Play(batches, new Set(), false)
         for (const choice of choices) act(play, choice)
@@ -303,9 +303,9 @@ describe("under any interleaving of requests, responses and losses", () => {
     )
   })
 
-  it("a transaction has every batch in the log exactly once and in order, or must abort", () => {
+  it("a transaction has every batch in the log exactly once and in order, or must abort", async () => {
     const seen = new Set<string>()
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(30), tape, (extra, choices) => {
         const play = new Play(Array(6 + extra).fill(2), new Set(), true, false)
         // All batches after the first are in flight together.
@@ -329,8 +329,8 @@ describe("under any interleaving of requests, responses and losses", () => {
     assert.sameMembers([...seen], ["wait", "broken"])
   })
 
-  it("rejected batches are missing, and all others are in the log exactly once, in order", () => {
-    fc.assert(
+  it("rejected batches are missing, and all others are in the log exactly once, in order", async () => {
+    await fc.assert(
       fc.property(counts, tape, fc.array(fc.nat(13), { maxLength: 4 }), (batches, choices, bad) => {
         const play = new Play(batches, new Set(bad), false)
         for (const choice of choices) act(play, choice)
@@ -344,8 +344,8 @@ describe("under any interleaving of requests, responses and losses", () => {
     )
   })
 
-  it("if later batches are held back, the log has no batch after a rejected one", () => {
-    fc.assert(
+  it("if later batches are held back, the log has no batch after a rejected one", async () => {
+    await fc.assert(
       fc.property(counts, tape, fc.nat(13), (batches, choices, bad) => {
         const play = new Play(batches, new Set([bad]), true)
         for (const choice of choices) act(play, choice)
@@ -358,8 +358,8 @@ describe("under any interleaving of requests, responses and losses", () => {
     )
   })
 
-  it("an interruption causes no duplicates and no reordering", () => {
-    fc.assert(
+  it("an interruption causes no duplicates and no reordering", async () => {
+    await fc.assert(
       fc.property(counts, tape, tape, (batches, before, after) => {
         const play = new Play(batches, new Set(), false)
         for (const choice of before) act(play, choice)

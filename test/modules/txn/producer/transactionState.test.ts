@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import {
   classifyAddPartitionsError,
   classifyEndTxnError,
@@ -105,7 +105,7 @@ describe("a transaction", () => {
     assert.isTrue(state.isFencedPermanently)
   })
 
-  it("is committed only if the coordinator confirms it, and never begins after an unknown outcome", () => {
+  it("is committed only if the coordinator confirms it, and never begins after an unknown outcome", async () => {
     const step = fc.constantFrom(
       "init",
       "begin",
@@ -120,7 +120,7 @@ describe("a transaction", () => {
       "unclear",
       "silence"
     )
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60, size: "max" }), (steps) => {
         const state = new TransactionState()
         let clean = false

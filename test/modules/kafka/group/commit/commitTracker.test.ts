@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { CommitTracker, type Confirmed } from "../../../../../src/kafka/group/commit/commitTracker.ts"
 
 const at = { topic: "orders", topicId: "id", partition: 3 }
@@ -49,14 +49,14 @@ describe("commit tracking", () => {
     assert.isFalse(book.confirm(position(10, 1)))
   })
 
-  it("never commits past the confirmed offset or backwards within a generation, under any interleaving", () => {
+  it("never commits past the confirmed offset or backwards within a generation, under any interleaving", async () => {
     const step = fc.oneof(
       fc.record({ kind: fc.constant("confirm" as const), offset: fc.nat(100), age: fc.nat(2) }),
       fc.record({ kind: fc.constant("send" as const) }),
       fc.record({ kind: fc.constantFrom("settle" as const, "lose" as const) }),
       fc.record({ kind: fc.constant("reassign" as const) })
     )
-    fc.assert(fc.property(fc.array(step, { maxLength: 60, size: "max" }), (steps) => {
+    await fc.assert(fc.property(fc.array(step, { maxLength: 60, size: "max" }), (steps) => {
       const book = new CommitTracker()
       let generation = 1
       let highest = -1

@@ -1,6 +1,6 @@
 /** Incremental fetch requests (KIP-227) and the session state they produce on the broker. */
 import { assert, describe, it } from "vitest"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import {
   type RequestedPartition,
   FetchSession,
@@ -112,14 +112,14 @@ describe("a fetch session", () => {
     assert.isTrue(session.onResponse({ errorCode: 70, sessionId: 0 }))
   })
 
-  it("keeps the broker's session equal to the last request through changes, losses and recreated topics", () => {
+  it("keeps the broker's session equal to the last request through changes, losses and recreated topics", async () => {
     const step = fc.record({
       asked: fc.subarray([0, 1, 2, 3, 4, 5]),
       moved: fc.subarray([0, 1, 2, 3, 4, 5]),
       recreated: fc.constantFrom(null, null, 0, 1),
       fate: fc.constantFrom("answered", "answered", "answered", "lost", "unheard", "restart")
     })
-    fc.assert(fc.property(fc.array(step, { maxLength: 30 }), (steps) => {
+    await fc.assert(fc.property(fc.array(step, { maxLength: 30 }), (steps) => {
       const session = new FetchSession(1_000)
       const broker = new Broker()
       const states = [0, 1, 2, 3, 4, 5].map((n) => partition(n))

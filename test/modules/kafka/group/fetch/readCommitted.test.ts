@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { visibleBatches } from "../../../../../src/kafka/group/fetch/readCommitted.ts"
 import { controlType } from "../../../../../src/kafka/wire/batch/marker.ts"
 import { BatchView, splitBatches } from "../../../../../src/kafka/wire/batch/recordBatch.ts"
@@ -59,8 +59,8 @@ const readAll = (log: LogModel, from: number, sizes: ReadonlyArray<number>, read
 }
 
 describe("filtering fetched batches", () => {
-  it("read_committed: returns exactly the committed and non-transactional records, for any start offset and fetch size", () => {
-    fc.assert(fc.property(
+  it("read_committed: returns exactly the committed and non-transactional records, for any start offset and fetch size", async () => {
+    await fc.assert(fc.property(
       fc.array(step, { maxLength: 40, size: "max" }),
       fc.nat(30),
       fc.array(fc.integer({ min: 1, max: 400 }), { minLength: 1, maxLength: 5 }),
@@ -79,10 +79,12 @@ describe("filtering fetched batches", () => {
   })
 
   it("read_uncommitted: every record, but no marker", () => {
-    const log = build([{ kind: "write", producer: 1, count: 2 }, { kind: "plain", count: 1 }, {
-      kind: "abort",
-      producer: 1
-    }, { kind: "write", producer: 2, count: 1 }])
+    const log = build([
+      { kind: "write", producer: 1, count: 2 },
+      { kind: "plain", count: 1 },
+      { kind: "abort", producer: 1 },
+      { kind: "write", producer: 2, count: 1 }
+    ])
     const { position, seen } = readAll(log, 0, [10_000], false)
     assert.deepStrictEqual([...seen.keys()], [0, 1, 2, 4])
     assert.strictEqual(position, 5)
@@ -96,11 +98,12 @@ describe("filtering fetched batches", () => {
   })
 
   it("the same producer's transaction after the aborted one is kept", () => {
-    const log = build([{ kind: "write", producer: 1, count: 1 }, { kind: "abort", producer: 1 }, {
-      kind: "write",
-      producer: 1,
-      count: 1
-    }, { kind: "commit", producer: 1 }])
+    const log = build([
+      { kind: "write", producer: 1, count: 1 },
+      { kind: "abort", producer: 1 },
+      { kind: "write", producer: 1, count: 1 },
+      { kind: "commit", producer: 1 }
+    ])
     const { aborted, records } = log.fetch(0, 10_000, true)
     const { batches, next } = visibleBatches(splitBatches(records), aborted, 0, true)
     assert.deepStrictEqual(batches.map(({ baseOffset }) => baseOffset), [2])
@@ -130,11 +133,12 @@ describe("filtering fetched batches", () => {
   })
 
   it("the type of a marker is read, and a control record without a key has none", () => {
-    const log = build([{ kind: "write", producer: 1, count: 1 }, { kind: "abort", producer: 1 }, {
-      kind: "write",
-      producer: 1,
-      count: 1
-    }, { kind: "commit", producer: 1 }])
+    const log = build([
+      { kind: "write", producer: 1, count: 1 },
+      { kind: "abort", producer: 1 },
+      { kind: "write", producer: 1, count: 1 },
+      { kind: "commit", producer: 1 }
+    ])
     assert.deepStrictEqual([log.batches[1], log.batches[3]].map((batch) => controlType(batch as BatchView)), [0, 1])
     assert.strictEqual(controlType(log.batches[0] as BatchView), -1)
   })

@@ -16,12 +16,15 @@ describe("a member of the classic protocol", () => {
         conf: librdkafkaConf(settings, { groupId: "g", metadataRefreshMs: 1_000, member: "1" }),
         connectTimeoutMs: 30_000,
         pollIntervalMs: 50
-      })({ groupId: "g", revokeTimeoutMs: 1_000, closeTimeoutMs: 1_000 }, {
-        assigned: () => Effect.asVoid(Deferred.succeed(assigned, undefined)),
-        revoked: () => Effect.void,
-        lost: () => Effect.void,
-        failed: (error) => Effect.asVoid(Deferred.succeed(ended, error))
-      })
+      })(
+        { groupId: "g", revokeTimeoutMs: 1_000, closeTimeoutMs: 1_000 },
+        {
+          assigned: () => Effect.asVoid(Deferred.succeed(assigned, undefined)),
+          revoked: () => Effect.void,
+          lost: () => Effect.void,
+          failed: (error) => Effect.asVoid(Deferred.succeed(ended, error))
+        }
+      )
       yield* member.subscribe(["t"])
       yield* Deferred.await(assigned)
       front.restart(second.broker, first.authority)

@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { detectTruncation, diagnoseOutOfRange } from "../../../../../src/kafka/group/positions/validatePositions.ts"
 
 const at = { topic: "orders", partition: 3 }
@@ -18,8 +18,8 @@ describe("an out-of-range position", () => {
     assert.deepInclude(gap, { kind: "beyond", from: 120, to: 60 })
     assert.match(gap?.message ?? "", /above the end of the source's log/)
   })
-  it("within the log, including both boundaries, is not a gap", () => {
-    fc.assert(fc.property(fc.nat(1_000), fc.nat(1_000), fc.nat(1_000), (start, length, into) => {
+  it("within the log, including both boundaries, is not a gap", async () => {
+    await fc.assert(fc.property(fc.nat(1_000), fc.nat(1_000), fc.nat(1_000), (start, length, into) => {
       assert.isNull(diagnoseOutOfRange(at, start + Math.min(into, length), { start, end: start + length }))
     }))
   })

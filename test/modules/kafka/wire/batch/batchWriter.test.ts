@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs"
 import { assert, describe, it } from "@effect/vitest"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { ProtocolError } from "../../../../../src/kafka/wire/protocol/bytes.ts"
 import { BatchWriter } from "../../../../../src/kafka/wire/batch/batchWriter.ts"
 import { passThroughVerdict } from "../../../../../src/kafka/wire/batch/passThrough.ts"
@@ -14,9 +14,9 @@ import { encodeBatch } from "../../../../kit/batches.ts"
 const added = { key: Buffer.from("origin"), value: Buffer.from("east") }
 
 describe("copying raw records", () => {
-  it("gives the same batch as decoding and encoding, with original or replaced headers", () => {
+  it("gives the same batch as decoding and encoding, with original or replaced headers", async () => {
     const [from, to] = [new Scratch(), new Scratch()]
-    fc.assert(
+    await fc.assert(
       fc.property(anyRecords, anyCodec, fc.constantFrom("create", "logAppend"), (records, codec, timestampType) => {
         const batch = view(encodeBatch(records, { codec, offsets: "keep", timestampType }))
         for (const more of [[], [added]]) {
@@ -37,8 +37,8 @@ describe("copying raw records", () => {
     )
   })
 
-  it("exposes key and value as slices and identifies tombstones", () => {
-    fc.assert(
+  it("exposes key and value as slices and identifies tombstones", async () => {
+    await fc.assert(
       fc.property(anyRecords, anyCodec, (records, codec) => {
         const batch = view(encodeBatch(records, { codec, offsets: "keep" }))
         const raw = new RawRecords(batch, batch.baseOffset, new Scratch())
@@ -54,9 +54,9 @@ describe("copying raw records", () => {
 })
 
 describe("a batch built record by record", () => {
-  it("has the same bytes as encodeBatch, even in a reused scratch buffer", () => {
+  it("has the same bytes as encodeBatch, even in a reused scratch buffer", async () => {
     const scratch = new Scratch()
-    fc.assert(
+    await fc.assert(
       fc.property(anyRecords, anyCodec, (records, codec) => {
         const writer = new BatchWriter(scratch)
         for (const record of records) writer.add(record)
@@ -86,9 +86,9 @@ describe("a batch built record by record", () => {
 describe("appending batches", () => {
   const LIMIT = 16 * 1024 * 1024
 
-  it("preserves the order, timestamps, keys, values and headers of all records, in every codec", () => {
+  it("preserves the order, timestamps, keys, values and headers of all records, in every codec", async () => {
     const [from, to] = [new Scratch(), new Scratch()]
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(anyRecords, { minLength: 1, maxLength: 6 }), anyCodec, (lists, codec) => {
         const writer = new BatchWriter(to)
         for (const records of lists) {
@@ -110,8 +110,8 @@ describe("appending batches", () => {
 
   const together = fc.constantFrom("lz4" as const, "snappy" as const)
 
-  it("gives the same batch when lz4 or snappy batches are decompressed together", () => {
-    fc.assert(
+  it("gives the same batch when lz4 or snappy batches are decompressed together", async () => {
+    await fc.assert(
       fc.property(fc.array(anyRecords, { minLength: 1, maxLength: 6 }), together, (lists, codec) => {
         const views = lists.map((records) => view(encodeBatch(records, { codec })))
         const [oneByOne, atOnce] = [new BatchWriter(new Scratch()), new BatchWriter(new Scratch())]

@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { gzipSync, zstdCompressSync } from "node:zlib"
 import { compressSync as snappyBlock } from "snappy"
 import lz4 from "lz4-napi"
@@ -22,9 +22,9 @@ const bombs: Readonly<Record<string, Buffer>> = {
 const codecOf = (name: string): Codec => name.split(" ")[0] as Codec
 
 describe("compress and decompress", () => {
-  it("round-trip the bytes", () => {
+  it("round-trip the bytes", async () => {
     for (const codec of codecs) {
-      fc.assert(
+      await fc.assert(
         fc.property(anyBytes, (bytes) => assert.isTrue(decompress(codec, compress(codec, bytes)).equals(bytes)))
       )
       assert.isTrue(decompress(codec, compress(codec, text)).equals(text))
@@ -77,10 +77,10 @@ describe("compress and decompress", () => {
     }
   })
 
-  it("handle random corruption with a ProtocolError or output within the limit, and keep working", () => {
+  it("handle random corruption with a ProtocolError or output within the limit, and keep working", async () => {
     for (const codec of real) {
       const good = compress(codec, text.subarray(0, 2_000))
-      fc.assert(
+      await fc.assert(
         fc.property(
           fc.array(fc.tuple(fc.nat(good.length - 1), fc.integer({ min: 1, max: 255 })), { minLength: 1, maxLength: 6 }),
           (edits) => {

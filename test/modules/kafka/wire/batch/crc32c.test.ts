@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { updateCrc32c, crc32c, crc32cInTypeScript, crc32cNative } from "../../../../../src/kafka/wire/batch/crc32c.ts"
 
 const bytes = (maxLength: number) => fc.uint8Array({ maxLength }).map((array) => Buffer.from(array))
@@ -35,8 +35,8 @@ describe("crc32c", () => {
 })
 
 describe("carryCrc32c", () => {
-  it("equals the full computation for any change before any number of bytes", () => {
-    fc.assert(
+  it("equals the full computation for any change before any number of bytes", async () => {
+    await fc.assert(
       fc.property(bytes(60), fc.uint8Array({ minLength: 60, maxLength: 60 }), bytes(5_000), (header, other, rest) => {
         const before = Buffer.concat([header, rest])
         const changed = Buffer.from(header.map((byte, i) => byte ^ (other[i] as number)))

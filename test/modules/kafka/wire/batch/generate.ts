@@ -1,5 +1,5 @@
 /** Generates random records and batches with edge cases: null and empty, odd header names, extreme timestamps, gaps. */
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { BatchView, type Codec, codecs } from "../../../../../src/kafka/wire/batch/recordBatch.ts"
 import type { Rec } from "../../../../../src/kafka/wire/batch/records.ts"
 import { encodeBatch } from "../../../../kit/batches.ts"

@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { compress } from "../../../../../src/kafka/wire/batch/compression.ts"
 import { crc32c } from "../../../../../src/kafka/wire/batch/crc32c.ts"
 import { RawRecords } from "../../../../../src/kafka/wire/batch/rawRecords.ts"
@@ -72,9 +72,9 @@ describe("malformed batches", () => {
     assert.isAbove(refused, 0)
   })
 
-  it("throw only ProtocolError, for random bytes and random corruption", () => {
+  it("throw only ProtocolError, for random bytes and random corruption", async () => {
     const codec = fc.constantFrom(...codecs)
-    fc.assert(
+    await fc.assert(
       fc.property(codec, fc.uint8Array({ maxLength: 200 }), fc.boolean(), (name, array, raw) => {
         const records = Buffer.from(array)
         read(withRecords(plainBatch(name, 3), raw ? records : compress(name, records)))
@@ -82,7 +82,7 @@ describe("malformed batches", () => {
       }),
       { numRuns: 2_000 }
     )
-    fc.assert(
+    await fc.assert(
       fc.property(
         codec,
         fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 5 }),

@@ -1,5 +1,5 @@
 import { assert, beforeAll, describe, it } from "@effect/vitest"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { readFileSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { passThroughVerdict } from "../../../../../src/kafka/wire/batch/passThrough.ts"
@@ -39,9 +39,11 @@ const damaged = new Map<string, Buffer>()
 const refused = new Map<string, { readonly reason: string; readonly before: DescribedBatch; readonly bytes: Buffer }>()
 let judged: ReadonlyMap<string, JudgedBatch> = new Map()
 
+const samples = await fc.sample(anyRecords, { numRuns: 25, seed: 932 })
+
 const encodeOurs = (): void => {
   for (const codec of codecs) {
-    fc.sample(anyRecords, { numRuns: 25, seed: 932 }).forEach((records, i) => {
+    samples.forEach((records, i) => {
       encoded.set(`ours-${codec}-${i}`, { records, bytes: encodeBatch(records, { codec }) })
     })
     // Several blocks of every codec's framing, and incompressible as well as compressible.

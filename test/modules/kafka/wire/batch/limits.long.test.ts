@@ -77,9 +77,11 @@ it.live("readers take turns at large batches", () =>
 
 it.live("a batch past the limit blocks its partition despite errors.tolerance, and a flow without transforms mirrors it", () =>
   Effect.gen(function*() {
-    const world = yield* makeFlowWorld({ "group.protocol": "consumer", "errors.tolerance": "all" }, {}, {
-      kip848: true
-    })
+    const world = yield* makeFlowWorld(
+      { "group.protocol": "consumer", "errors.tolerance": "all" },
+      {},
+      { kip848: true }
+    )
     world.east.createTopic("logs", { partitions: 2 })
     world.east.append("logs", 0, makeRecords(129), "zstd")
     world.append("logs", 1, "elsewhere")

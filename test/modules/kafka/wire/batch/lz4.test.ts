@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import lz4 from "lz4-napi"
 import { compress, decompress } from "../../../../../src/kafka/wire/batch/compression.ts"
 import { isPlainFrame, makeFrame, decompressFrame } from "../../../../../src/kafka/wire/batch/lz4.ts"
@@ -28,8 +28,8 @@ const noise = (length: number): Buffer => {
 }
 
 describe("lz4 frames", () => {
-  it("interoperate with another implementation in both directions", () => {
-    fc.assert(
+  it("interoperate with another implementation in both directions", async () => {
+    await fc.assert(
       fc.property(anyText, (bytes) => {
         assert.isTrue(lz4.decompressFrameSync(compress("lz4", bytes)).equals(bytes))
         assert.isTrue(decompress("lz4", lz4.compressFrameSync(bytes)).equals(bytes))
@@ -100,10 +100,10 @@ describe("lz4 frames", () => {
     }
   })
 
-  it("that are corrupt are rejected or stay within the limit, and do not affect the next frame", () => {
+  it("that are corrupt are rejected or stay within the limit, and do not affect the next frame", async () => {
     const good = makeFrame(Buffer.from("onceover puts every record on the target exactly once. ".repeat(40)), 0)
     const scratch = new Scratch()
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(fc.tuple(fc.integer({ min: 7, max: good.length - 1 }), fc.nat(255)), { minLength: 1, maxLength: 4 }),
         (edits) => {

@@ -1,6 +1,6 @@
 /** The system's liblz4 and the add-on are interchangeable. */
 import { assert, describe, it } from "@effect/vitest"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { createHash } from "node:crypto"
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
@@ -124,7 +124,7 @@ describe.each(codecs)("lz4 frames with %s", (_, codec) => {
     )
   })
 
-  it("never reveal what the scratch buffer held before, however corrupt they are", () => {
+  it("never reveal what the scratch buffer held before, however corrupt they are", async () => {
     const read = (frame: Buffer, stale: number): string => {
       const scratch = new Scratch()
       scratch.reserve(BLOCK_BYTES).fill(stale)
@@ -142,7 +142,7 @@ describe.each(codecs)("lz4 frames with %s", (_, codec) => {
     }
     const good = Buffer.from(makeFrame(Buffer.from("onceover puts a record on the target once. ".repeat(40)), 0, codec))
     const edit = fc.tuple(fc.integer({ min: 7, max: good.length - 1 }), fc.oneof(fc.constant(0), fc.nat(255)))
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(edit, { minLength: 1, maxLength: 4 }), (edits) => {
         const frame = Buffer.from(good)
         for (const [position, value] of edits) frame[position] = value

@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { at, codecs, splitBatches } from "../../../../../src/kafka/wire/batch/recordBatch.ts"
 import { decodeRecords, type Rec, encodeBatch } from "../../../../../src/kafka/wire/batch/records.ts"
 import { ProtocolError } from "../../../../../src/kafka/wire/protocol/bytes.ts"
@@ -18,8 +18,8 @@ const record = (part: Partial<Rec>): Rec => ({
 const roundTrip = (rec: Rec): Rec => decodeRecords(view(encodeBatch([rec], { codec: "none" })))[0] as Rec
 
 describe("encodeBatch and decodeRecords", () => {
-  it("round-trip every record with every codec when offsets are kept", () => {
-    fc.assert(
+  it("round-trip every record with every codec when offsets are kept", async () => {
+    await fc.assert(
       fc.property(anyRecords, anyCodec, (records, codec) => {
         const bytes = encodeAsStored(records, { codec, offsets: "keep" })
         const [batch, ...more] = splitBatches(bytes)
@@ -34,8 +34,8 @@ describe("encodeBatch and decodeRecords", () => {
     )
   })
 
-  it("renumber offsets from 0 by default, because a produced batch may have no gaps", () => {
-    fc.assert(
+  it("renumber offsets from 0 by default, because a produced batch may have no gaps", async () => {
+    await fc.assert(
       fc.property(anyRecords, anyCodec, (records, codec) => {
         const batch = view(encodeBatch(records, { codec }))
         assert.strictEqual(batch.lastOffsetDelta, records.length - 1)

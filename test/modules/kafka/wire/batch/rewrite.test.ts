@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { crc32c } from "../../../../../src/kafka/wire/batch/crc32c.ts"
 import { at, bit } from "../../../../../src/kafka/wire/batch/recordBatch.ts"
 import { decodeRecords } from "../../../../../src/kafka/wire/batch/records.ts"
@@ -27,8 +27,8 @@ const fields: ReadonlyArray<readonly [number, number]> = [
 const mayChange = (position: number): boolean => fields.some(([from, to]) => position >= from && position < to)
 
 describe("rewriteForProduce", () => {
-  it("sets the requested fields and a checksum that equals the full computation", () => {
-    fc.assert(
+  it("sets the requested fields and a checksum that equals the full computation", async () => {
+    await fc.assert(
       fc.property(anyBatch, anyHeader, (bytes, wanted) => {
         const batch = view(bytes)
         rewriteForProduce(batch, wanted)
@@ -44,8 +44,8 @@ describe("rewriteForProduce", () => {
     )
   })
 
-  it("changes no other byte, inside or around the batch", () => {
-    fc.assert(
+  it("changes no other byte, inside or around the batch", async () => {
+    await fc.assert(
       fc.property(anyBatch, anyHeader, fc.integer({ min: 0, max: 100 }), (bytes, wanted, shift) => {
         const around = Buffer.concat([Buffer.alloc(shift, 0xaa), bytes, Buffer.alloc(50, 0xbb)])
         const batch = view(around.subarray(shift))
@@ -70,8 +70,8 @@ describe("rewriteForProduce", () => {
     assert.deepStrictEqual(decodeRecords(view(bytes)), before)
   })
 
-  it("never hides corruption: an invalid checksum stays off by the same amount", () => {
-    fc.assert(
+  it("never hides corruption: an invalid checksum stays off by the same amount", async () => {
+    await fc.assert(
       fc.property(anyBatch, anyHeader, fc.nat(), fc.integer({ min: 0, max: 7 }), (bytes, wanted, where, shift) => {
         // A bit flipped anywhere under the checksum but in the fields that are replaced.
         const timestamps = at.producerId - at.baseTimestamp

@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import {
   narrow,
   RecordReader,
@@ -37,14 +37,14 @@ describe("varints", () => {
     assert.strictEqual(longest.remaining, 0)
   })
 
-  it("round-trip across the 32-bit and 64-bit ranges, in the predicted size", () => {
-    fc.assert(fc.property(fc.maxSafeInteger().map((n) => n | 0), (value) => {
+  it("round-trip across the 32-bit and 64-bit ranges, in the predicted size", async () => {
+    await fc.assert(fc.property(fc.maxSafeInteger().map((n) => n | 0), (value) => {
       const out = Buffer.alloc(5)
       const end = writeVarint(out, value, 0)
       assert.strictEqual(end, varintSize(value))
       assert.strictEqual(new RecordReader(out, 0, end).varint(), value)
     }))
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }),
         fc.integer({ min: 0, max: 63 }),

@@ -1,6 +1,6 @@
 /** The kept contexts use Node's internals, so they are compared with its public API. */
 import { constants, gzipSync, zstdCompressSync } from "node:zlib"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { assert, describe, it } from "vitest"
 import { decompress } from "../../../../../src/kafka/wire/batch/compression.ts"
 import { Scratch } from "../../../../../src/kafka/wire/batch/scratch.ts"
@@ -39,12 +39,12 @@ describe.each(["gzip", "zstd"] as const)("a kept %s context", (codec) => {
     }
   })
 
-  it("agrees with the public API on any sequence of valid, oversized and corrupt batches", () => {
+  it("agrees with the public API on any sequence of valid, oversized and corrupt batches", async () => {
     const [kept, reference] = [inflateWithKeptContext(codec), inflateWithPublicApi(codec)]
     // 65,536 and 98,304 bytes fill the scratch buffer exactly.
     const sizes = fc.constantFrom(0, 1, 1_500, 65_535, 65_536, 65_537, 98_304, 300_000)
     const inputs = new Map<number, Buffer>()
-    fc.assert(
+    await fc.assert(
       fc.property(sizes, fc.constantFrom("valid", "oversized", "corrupt"), (size, kind) => {
         if (!inputs.has(size)) inputs.set(size, compress(text(size)))
         const input = Buffer.from(inputs.get(size)!)

@@ -174,11 +174,10 @@ describe("version negotiation", () => {
           ),
           (a) => a.clusterId
         )
-      assert.deepStrictEqual([yield* ask({}), yield* ask({ maxVersion: 1 }), yield* ask({ minVersion: 2 })], [
-        "2",
-        "1",
-        "2"
-      ])
+      assert.deepStrictEqual(
+        [yield* ask({}), yield* ask({ maxVersion: 1 }), yield* ask({ minVersion: 2 })],
+        ["2", "1", "2"]
+      )
       assert.strictEqual((yield* Effect.flip(ask({ minVersion: 3 })))._tag, "UnsupportedError")
     })))
 

@@ -71,16 +71,21 @@ describe("fetching under consumer_byte_rate", () => {
           ? { kind: "answer", response: { throttleTimeMs: 5, responses: [] } }
           : null
       )
-      const { responses } = yield* sendFetch(cluster, { kind: "broker", id: 1 }, {
-        maxWaitMs: 0,
-        minBytes: 1,
-        maxBytes: MAX_BYTES,
-        topics: [{
-          topic: "orders",
-          topicId,
-          partitions: [{ partition: 0, fetchOffset: 0, partitionMaxBytes: MAX_BYTES }]
-        }]
-      }, {})
+      const { responses } = yield* sendFetch(
+        cluster,
+        { kind: "broker", id: 1 },
+        {
+          maxWaitMs: 0,
+          minBytes: 1,
+          maxBytes: MAX_BYTES,
+          topics: [{
+            topic: "orders",
+            topicId,
+            partitions: [{ partition: 0, fetchOffset: 0, partitionMaxBytes: MAX_BYTES }]
+          }]
+        },
+        {}
+      )
       assert.isAbove(responses[0]?.partitions[0]?.records?.length ?? 0, 0)
       assert.isBelow(limits[1] ?? Infinity, MAX_BYTES)
       assert.strictEqual(cluster.quotas.exceeded, "consumer_byte_rate")

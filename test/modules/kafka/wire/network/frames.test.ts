@@ -1,6 +1,6 @@
 /** Frames are reassembled from any sequence of reads, and large parts are not copied. */
 import { assert, describe, it } from "@effect/vitest"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { EventEmitter } from "node:events"
 import type { Socket } from "node:net"
 import { FrameReader, FrameWriter } from "../../../../../src/kafka/wire/network/frames.ts"
@@ -37,9 +37,9 @@ const read = (pieces: ReadonlyArray<Buffer>, maxBytes = 100_000_000): ReadonlyAr
 }
 
 describe("responses", () => {
-  it("are the same however the stream is split", () => {
+  it("are the same however the stream is split", async () => {
     const bodies = fc.array(fc.uint8Array({ minLength: 4, maxLength: 300 }), { maxLength: 8 })
-    fc.assert(fc.property(bodies, fc.array(fc.nat(), { maxLength: 20 }), (all, places) => {
+    await fc.assert(fc.property(bodies, fc.array(fc.nat(), { maxLength: 20 }), (all, places) => {
       const found = read(cut(Buffer.concat(all.map(framed)), places))
       assert.deepStrictEqual(found.map((frame) => [...frame]), all.map((body) => [...body]))
     }))
@@ -109,9 +109,9 @@ describe("a request", () => {
     }
   })
 
-  it("is written completely, whatever the sizes of its parts", () => {
+  it("is written completely, whatever the sizes of its parts", async () => {
     const sizes = fc.array(fc.nat({ max: 40_000 }), { maxLength: 6 })
-    fc.assert(
+    await fc.assert(
       fc.property(sizes, (all) => {
         const body = all.map((size, n) => Buffer.alloc(size, n + 1))
         const bytes = Buffer.concat(write(body, true).written)

@@ -4,7 +4,7 @@
  * compares with literal bytes.
  */
 import { afterAll, assert, beforeAll, describe, it } from "@effect/vitest"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { ProtocolError } from "../../../../../src/kafka/wire/protocol/bytes.ts"
 import {
   defineApi,
@@ -57,9 +57,9 @@ describe("API declarations match Kafka's", () => {
 })
 
 describe("encoding and decoding", () => {
-  it.each(apis.map((api) => [api.name, api] as const))("%s round trips in every version", (_name, api) => {
+  it.each(apis.map((api) => [api.name, api] as const))("%s round trips in every version", async (_name, api) => {
     for (const { message, version } of everyMessage(api)) {
-      fc.assert(
+      await fc.assert(
         fc.property(messageValue(message.fields, version), (value) => {
           const decoded = message.decode(version, encode(message, version, value))
           assert.deepStrictEqual(decoded as unknown, expectedMessage(value, message.fields, version))
@@ -76,32 +76,38 @@ describe("malformed bytes", () => {
   beforeAll(() => void (Error.stackTraceLimit = 0))
   afterAll(() => void (Error.stackTraceLimit = stackLines))
 
-  it.each(apis.map((api) => [api.name, api] as const))("%s truncated at any byte is a ProtocolError", (_name, api) => {
-    for (const { message, version } of everyMessage(api)) {
-      for (const value of fc.sample(messageValue(message.fields, version), { seed: SEED, numRuns: 2 })) {
-        const whole = encode(message, version, value)
-        // Long filler bytes are all alike: the ends of a message and a sample of its middle stand for them.
-        for (let length = 0; length < whole.length; length += length < 250 || length > whole.length - 20 ? 1 : 23) {
-          const refused = refusal(message, version, whole.subarray(0, length))
-          if (refused === null) assert.fail(`${message.name} v${version} cut at ${length} decodes`)
+  it.each(apis.map((api) => [api.name, api] as const))(
+    "%s truncated at any byte is a ProtocolError",
+    async (_name, api) => {
+      for (const { message, version } of everyMessage(api)) {
+        for (const value of await fc.sample(messageValue(message.fields, version), { seed: SEED, numRuns: 2 })) {
+          const whole = encode(message, version, value)
+          // Long filler bytes are all alike: the ends of a message and a sample of its middle stand for them.
+          for (let length = 0; length < whole.length; length += length < 250 || length > whole.length - 20 ? 1 : 23) {
+            const refused = refusal(message, version, whole.subarray(0, length))
+            if (refused === null) assert.fail(`${message.name} v${version} cut at ${length} decodes`)
+          }
         }
       }
     }
-  })
+  )
 
-  it.each(apis.map((api) => [api.name, api] as const))("%s with trailing bytes is a ProtocolError", (_name, api) => {
-    for (const { message, version } of everyMessage(api)) {
-      const [value] = fc.sample(messageValue(message.fields, version), { seed: SEED, numRuns: 1 })
-      const longer = Buffer.concat([encode(message, version, value), Buffer.of(0)])
-      assert.match(String(refusal(message, version, longer)?.what), /1 bytes are left over$/)
+  it.each(apis.map((api) => [api.name, api] as const))(
+    "%s with trailing bytes is a ProtocolError",
+    async (_name, api) => {
+      for (const { message, version } of everyMessage(api)) {
+        const [value] = await fc.sample(messageValue(message.fields, version), { seed: SEED, numRuns: 1 })
+        const longer = Buffer.concat([encode(message, version, value), Buffer.of(0)])
+        assert.match(String(refusal(message, version, longer)?.what), /1 bytes are left over$/)
+      }
     }
-  })
+  )
 
   it.each(apis.map((api) => [api.name, api] as const))(
     "%s: random bytes decode, or are a ProtocolError",
-    (_name, api) => {
+    async (_name, api) => {
       for (const { message, version } of everyMessage(api)) {
-        fc.assert(
+        await fc.assert(
           fc.property(fc.uint8Array({ maxLength: 120 }), (bytes) => void refusal(message, version, Buffer.from(bytes))),
           { seed: SEED, numRuns: 60 }
         )
@@ -111,12 +117,12 @@ describe("malformed bytes", () => {
 
   it.each(apis.map((api) => [api.name, api] as const))(
     "%s: absurd lengths anywhere end in a ProtocolError or a value",
-    (_name, api) => {
+    async (_name, api) => {
       const absurd = ["7fffffff", "7fff", "ffffffff0f", "ffffffff07", "80000000", "ffffffffff"].map((hex) =>
         Buffer.from(hex, "hex")
       )
       for (const { message, version } of everyMessage(api)) {
-        const [value] = fc.sample(messageValue(message.fields, version), { seed: SEED, numRuns: 1 })
+        const [value] = await fc.sample(messageValue(message.fields, version), { seed: SEED, numRuns: 1 })
         const whole = encode(message, version, value).subarray(0, 1200)
         for (let at = 0; at < whole.length; at += at < 120 ? 1 : 37) {
           for (const lie of absurd) {

@@ -287,15 +287,18 @@ describe("share groups", () => {
   })
 
   it("ShareGroupHeartbeat response v1: with an assignment and with null", () => {
-    const head = written(["00000000 0000 00", "not throttled, no error, no message"], ["02 6d", "member"], [
-      "00000001 00001388",
-      "epoch, interval"
-    ])
+    const head = written(
+      ["00000000 0000 00", "not throttled, no error, no message"],
+      ["02 6d", "member"],
+      ["00000001 00001388", "epoch, interval"]
+    )
     const there = `${head}${
-      written(["01", "there"], ["02", "one topic"], [`${TOPIC_ID_HEX} 02 00000005 00`, "partition 5"], [
-        "00 00",
-        "tags"
-      ])
+      written(
+        ["01", "there"],
+        ["02", "one topic"],
+        [`${TOPIC_ID_HEX} 02 00000005 00`, "partition 5"],
+        ["00 00", "tags"]
+      )
     }`
     const decoded = shareGroupHeartbeat.response.decode(1, Buffer.from(there, "hex"))
     assert.deepStrictEqual(decoded.assignment, { topicPartitions: [{ topicId: TOPIC_ID, partitions: [5] }] })

@@ -16,10 +16,13 @@ describe("Metadata", () => {
       metadata.request,
       12,
       { topics: [{ topicId: TOPIC_ID, name: null }], allowAutoTopicCreation: false },
-      written(["02", "one topic"], [`${TOPIC_ID_HEX} 00 00`, "its id, no name"], ["00", "create nothing"], [
-        "00",
-        "no authorized operations requested"
-      ], ["00", "tags"])
+      written(
+        ["02", "one topic"],
+        [`${TOPIC_ID_HEX} 00 00`, "its id, no name"],
+        ["00", "create nothing"],
+        ["00", "no authorized operations requested"],
+        ["00", "tags"]
+      )
     )
   })
 

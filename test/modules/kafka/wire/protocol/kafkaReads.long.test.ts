@@ -3,7 +3,7 @@
  * the encoder and decoder share and that comparing definitions would miss.
  */
 import { assert, describe, it } from "@effect/vitest"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { spawnSync } from "node:child_process"
 import { dirname, join } from "node:path"
 import { requestHeaderVersion, responseHeaderVersion } from "../../../../../src/kafka/wire/protocol/schema.ts"
@@ -23,24 +23,32 @@ interface Case {
 
 const hex = (bytes: Buffer): string => bytes.length === 0 ? "-" : bytes.toString("hex")
 
-const cases = async (): Promise<ReadonlyArray<Case>> =>
-  (await loadAllApis()).flatMap((api) =>
-    ([["request", api.request, requestHeaderVersion], ["response", api.response, responseHeaderVersion]] as const)
-      .flatMap(([direction, message, headerVersion]) =>
-        versionsOf(api).flatMap((version) =>
-          fc.sample(messageValue(message.fields, version), { seed: SEED + version, numRuns: SAMPLES }).map(
-            (value): Case => {
-              const bytes = hex(Buffer.concat([...message.encode(version, value as never)]))
-              return {
-                what: `${message.name} v${version}`,
-                line: `${api.key} ${direction} ${version} ${bytes}`,
-                expected: `${headerVersion(api, version)} 0 ${bytes}`
-              }
-            }
-          )
-        )
-      )
-  )
+const cases = async (): Promise<ReadonlyArray<Case>> => {
+  const all: Array<Case> = []
+  for (const api of await loadAllApis()) {
+    const directions = [
+      ["request", api.request, requestHeaderVersion],
+      ["response", api.response, responseHeaderVersion]
+    ] as const
+    for (const [direction, message, headerVersion] of directions) {
+      for (const version of versionsOf(api)) {
+        const values = await fc.sample(messageValue(message.fields, version), {
+          seed: SEED + version,
+          numRuns: SAMPLES
+        })
+        for (const value of values) {
+          const bytes = hex(Buffer.concat([...message.encode(version, value as never)]))
+          all.push({
+            what: `${message.name} v${version}`,
+            line: `${api.key} ${direction} ${version} ${bytes}`,
+            expected: `${headerVersion(api, version)} 0 ${bytes}`
+          })
+        }
+      }
+    }
+  }
+  return all
+}
 
 const echo = (lines: ReadonlyArray<string>): ReadonlyArray<string> => {
   const java = process.env["JAVA_HOME"] === undefined ? "java" : join(process.env["JAVA_HOME"], "bin/java")

@@ -35,8 +35,9 @@ it.each([
     ]
   ) {
     const identity = loadIdentity(settings)
-    assert.includeMembers([...listLines(identity !== null && "key" in identity ? identity.key : "")], [
-      ...listLines(key)
-    ])
+    assert.includeMembers(
+      [...listLines(identity !== null && "key" in identity ? identity.key : "")],
+      [...listLines(key)]
+    )
   }
 })
