@@ -12,7 +12,7 @@
  *
  * /metrics is served regardless. An unresponsive collector does not affect mirroring; the export is retried after a minute.
  */
-import { Config, ConfigProvider, Effect, Layer, type Scope } from "effect"
+import { Config, ConfigProvider, Effect, Layer, References, type Scope } from "effect"
 import { FetchHttpClient, HttpClient, type HttpClientError } from "effect/http"
 import { OtlpMetrics, OtlpSerialization } from "effect/observability"
 import { hostname } from "node:os"
@@ -106,18 +106,21 @@ const describeFailure = ({ reason }: HttpClientError.HttpClientError): string =>
   return isObject(cause) ? String(cause["code"]) : "the request could not be sent"
 }
 
-/** Logs when exports start to fail, and when they work again. Effect's exporter logs neither. */
+/** Logs when exports start to fail, and when they work again. */
 const withFailureLog = (address: string) =>
   Layer.effect(
     HttpClient.HttpClient,
-    HttpClient.HttpClient.useSync((client) => {
+    Effect.gen(function*() {
+      const client = yield* HttpClient.HttpClient
+      const level = yield* References.MinimumLogLevel
       let lastFailure: string | null = null
       const report = (failure: string | null): Effect.Effect<void> => {
         if (failure === lastFailure) return Effect.void
         lastFailure = failure
-        return failure === null ? Effect.logInfo(`exporting metrics to ${address} again`) : Effect.logWarning(
+        const log = failure === null ? Effect.logInfo(`exporting metrics to ${address} again`) : Effect.logWarning(
           `could not export metrics to ${address}: ${failure}; check the collector and the OTEL_EXPORTER_OTLP_ variables`
         )
+        return Effect.provideService(log, References.MinimumLogLevel, level)
       }
       return client.pipe(
         HttpClient.tap(({ status }) => report(status >= 200 && status < 300 ? null : `HTTP ${status}`)),
@@ -150,6 +153,8 @@ export const exportMetrics = (
     const isNamed = (yield* variable("OTEL_RESOURCE_ATTRIBUTES"))?.includes("service.instance.id=") === true
     const resource = { serviceVersion: version, attributes: isNamed ? {} : { "service.instance.id": instance } }
     const layer = OtlpMetrics.layerFromConfig({ resource }).pipe(
+      // The exporter would log every failure, with a cause that may quote the URL's credentials.
+      Layer.provide(Layer.succeed(References.MinimumLogLevel, "None")),
       Layer.provide(Layer.provide(withFailureLog(address), FetchHttpClient.layer)),
       Layer.provide(Layer.provide(withoutUnits, serialization)),
       Layer.provide(ConfigProvider.layer(ConfigProvider.orElse(environment, provider)))

@@ -33,7 +33,8 @@ interface Internals {
 const CODECS = {
   gzip: { create: createGunzip, compress: gzipSync, decompress: gunzipSync, finish: constants.Z_FINISH },
   zstd: {
-    create: createZstdDecompress,
+    // By default, a context that has read a frame ignores garbage, and all input after that.
+    create: () => createZstdDecompress({ rejectGarbageAfterEnd: true }),
     compress: zstdCompressSync,
     decompress: zstdDecompressSync,
     finish: constants.ZSTD_e_end
