@@ -55,6 +55,8 @@ own_node() {
     rm -rf "$tools/node/$version"
     mv "$part" "$tools/node/$version"
   fi
+  "$folder/bin/node" --version >"$log" 2>&1 ||
+    fail "Node $version does not start (see $log): install the library that it lacks (Debian: apt-get install libatomic1) and run npm run setup again."
   node_bin="$folder/bin"
 }
 

@@ -4,7 +4,7 @@ import { join } from "node:path"
 import type { FiguresOf } from "./compare.ts"
 
 export interface Baseline {
-  /** The Node version and architecture, such as "24.21.0 x64". Instruction counts depend on both. */
+  /** The Node version and architecture, such as "26.15.1 x64". Instruction counts depend on both. */
   readonly counted: string
   readonly figures: FiguresOf
 }

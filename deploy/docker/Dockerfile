@@ -39,7 +39,7 @@ RUN node scripts/bundle.ts dist/program dist
 
 FROM ${NODE_IMAGE}
 RUN apt-get update \
-  && apt-get install -y --no-install-recommends ca-certificates libcurl4 libgssapi-krb5-2 liblz4-1 libsasl2-2 \
+  && apt-get install -y --no-install-recommends ca-certificates libatomic1 libcurl4 libgssapi-krb5-2 liblz4-1 libsasl2-2 \
     libsasl2-modules-gssapi-mit libssl3 libstdc++6 libzstd1 tini zlib1g \
   && rm -rf /var/lib/apt/lists/* \
   && mkdir -p /etc/onceover

@@ -1,6 +1,6 @@
 /** Each release's own code wrote the files in its folder (capture.ts). Never regenerate them. */
 import { assert, describe, it } from "@effect/vitest"
-import { Effect } from "effect"
+import { Clock, Effect } from "effect"
 import { existsSync, readFileSync } from "node:fs"
 import type { Acl } from "../../src/sync/acls/acl.ts"
 import { alterGroupOffsets } from "../../src/kafka/admin/groups.ts"
@@ -16,7 +16,7 @@ import { settingsOf } from "../kit/embedded/model/settings.ts"
 import { listReleasesSince } from "../kit/releases.ts"
 import { HISTORIES, LONG_VALUE } from "./histories.ts"
 import { makeOperatorWorld } from "./operatorWorld.ts"
-import { restoreCluster, type StoredCluster, toBatch } from "./storedClusters.ts"
+import { restoreCluster, setClockAfter, type StoredCluster, toBatch } from "./storedClusters.ts"
 
 type HistoryName = keyof typeof HISTORIES
 
@@ -48,8 +48,9 @@ const listStored = (release: string, prefix: string) => {
 }
 
 const restore = Effect.fnUntraced(function*(release: string, name: HistoryName) {
-  const world = yield* makeOperatorWorld(HISTORIES[name])
   const capture = listCaptures(release, [name])[0]!
+  yield* setClockAfter(capture.west.topics)
+  const world = yield* makeOperatorWorld(HISTORIES[name])
   for (const side of ["east", "west"] as const) {
     yield* restoreCluster(world[side].embedded, capture[side])
     for (const acl of capture.acls?.[side] ?? []) world[side].acls.change("add", acl)
@@ -226,10 +227,11 @@ describe.concurrent.each(listReleasesSince("0.5.0"))("after an upgrade from %s,"
     () =>
       Effect.gen(function*() {
         const { east, onceover, west } = yield* restore(release, "twoWay")
-        // Only a recent offset counts, so the stored one gets today's time and keeps its other bytes.
+        // Only a recent offset counts, so the stored one gets the clock's time and keeps its other bytes.
+        const nowMs = yield* Clock.currentTimeMillis
         const { offsets } = west.embedded.state.groups.get("onceover-kept:east:app")!
         for (const kept of offsets.values()) {
-          Object.assign(kept, { metadata: kept.metadata?.replace(/"atMs":\d+/, `"atMs":${Date.now()}`) })
+          Object.assign(kept, { metadata: kept.metadata?.replace(/"atMs":\d+/, `"atMs":${nowMs}`) })
         }
         east.embedded.stopBroker(1)
         yield* onceover("promote FILE --to west --force")

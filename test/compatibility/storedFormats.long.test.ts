@@ -12,7 +12,7 @@ import { decodeMapRecord, encodeMapRecord } from "../../src/offsets/record.ts"
 import { decodeEntry, encodeEntry } from "../../src/txn/ledger/entry.ts"
 import { transactionalIdOf } from "../../src/txn/ledger/knownTransactions.ts"
 import { makeFlowWorld } from "../modules/service/flowWorld.ts"
-import { restoreTopics } from "./storedClusters.ts"
+import { restoreTopics, setClockAfter } from "./storedClusters.ts"
 
 const readFixture = (name: string) => JSON.parse(readFileSync(new URL(`0.1.0/${name}`, import.meta.url), "utf8"))
 const records = readFixture("records.json")
@@ -75,9 +75,10 @@ describe("a target written by 0.1.0", () => {
   for (const mode of ["share", "consumer"]) {
     it.live(`is continued without a duplicate, and its old offsets are translated (${mode})`, () =>
       Effect.gen(function*() {
+        yield* setClockAfter(clusters.west)
         const world = yield* makeFlowWorld({ "replication.policy": "identity", "group.protocol": mode })
-        restoreTopics(world.east, clusters.east)
-        restoreTopics(world.west, clusters.west)
+        yield* restoreTopics(world.east, clusters.east)
+        yield* restoreTopics(world.west, clusters.west)
         world.append("orders", 0, "d")
         // The group's offsets were not restored: only the old ledger can prevent duplicates.
         yield* world.runAs({}, { untilCaughtUp: true })

@@ -79,7 +79,8 @@ const setup = (
   return { code: status, lines: stderr.trim().split("\n"), out: stdout }
 }
 
-const node = `exec "${process.execPath}" "$@"`
+/** It names its own folder as Node's, because the real one may hold npm and Maven too. */
+const node = `case $* in *"dirname(process.execPath)"*) dirname "$0" ;; *) exec "${process.execPath}" "$@" ;; esac`
 const npm = "exit 0"
 const java = (version: string) => `echo 'openjdk version "${version}" 2025-01-01' >&2`
 
@@ -138,7 +139,7 @@ describe("the setup says in one sentence what to do", () => {
     withProject((folder) => {
       const { code, lines } = setup(folder, [], { node, npm })
       assert.deepStrictEqual([code, lines.length], [1, 1])
-      assert.match(lines[0] ?? "", /Java is missing: install a JDK, 17 or newer/)
+      assert.match(lines[0] ?? "", /Java is missing: install JDK 25 or newer/)
     })
   )
 
@@ -180,7 +181,7 @@ describe("the setup says in one sentence what to do", () => {
       withProject((folder) => {
         writeFileSync(join(folder, "node_modules/@confluentinc/kafka-javascript/index.js"), "throw new Error()")
         mkdirSync(join(folder, ".tools/kafka", versions.kafka, "libs"), { recursive: true })
-        const { code, out } = setup(folder, [], { node, npm, java: java("17.0.15") }, purpose)
+        const { code, out } = setup(folder, [], { node, npm, java: java("25.0.3") }, purpose)
         assert.strictEqual(code, 0)
         assert.deepStrictEqual(out.match(/^(Kafka|add-on) +\S+/gm)?.map((line) => line.split(/ +/)), [[
           "Kafka",
@@ -208,7 +209,7 @@ describe("the setup says in one sentence what to do", () => {
     withProject((folder) => {
       const { code, lines } = setup(folder, [], { node, npm, java: java("25.0.3") })
       assert.deepStrictEqual([code, lines.length], [1, 1])
-      assert.match(lines[0] ?? "", /Maven is missing: install it/)
+      assert.match(lines[0] ?? "", /Maven is missing: install Maven 3\.10/)
     })
   )
 
@@ -257,6 +258,19 @@ describe("the setup says in one sentence what to do", () => {
 })
 
 describe("bin/onceover", () => {
+  it(
+    "says what to do if the clone was set up with an older Node",
+    withProject((folder) => {
+      const bin = commands(folder, [], { node: "echo v24.21.0" })
+      cpSync(join(projectRoot, "bin/onceover"), join(bin, "onceover"))
+      mkdirSync(join(folder, ".tools"))
+      writeFileSync(join(folder, ".tools/node-bin"), bin)
+      const { status, stderr } = spawnSync(join(bin, "onceover"), ["--version"], { encoding: "utf8" })
+      assert.strictEqual(status, 1)
+      assert.match(stderr, /Node\.js v24\.21\.0 is too old; run "npm run setup" in /)
+    })
+  )
+
   it(
     "says what to do when nothing is set up, also through a link",
     withProject((folder) => {

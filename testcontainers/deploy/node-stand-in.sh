@@ -15,7 +15,7 @@ work=$(mktemp -d "$root/.tools/.node-stand-in-XXXXXX")
 trap 'rm -rf --one-file-system "$work"' EXIT
 trap 'exit 130' INT TERM
 files=$work/files
-debootstrap --variant=minbase bookworm "$files" >"$work/log" 2>&1 || { tail -n 20 "$work/log" >&2; fail "debootstrap failed."; }
+debootstrap --variant=minbase --include=libatomic1 bookworm "$files" >"$work/log" 2>&1 || { tail -n 20 "$work/log" >&2; fail "debootstrap failed."; }
 rm -rf "$files"/var/cache/apt/archives/*.deb "$files"/var/lib/apt/lists/*_* "$files/usr/share/doc" "$files/usr/share/locale"
 echo force-unsafe-io >"$files/etc/dpkg/dpkg.cfg.d/stand-in"
 
@@ -43,6 +43,9 @@ platform=$(node -p '`node-v${process.versions.modules}-${process.platform}-glibc
 mkdir -p "$work/Release" "$files/opt/prebuilt/$version"
 cp "$addon"/build/Release/*.node "$work/Release/"
 cp "$addon"/build/deps/*.so.1 "$files/usr/lib/"
+# This machine's compiler may be newer than Debian's, and the add-on needs its C++ library.
+cp "$(ldd "$work"/Release/*.node | awk '$1 == "libstdc++.so.6" { print $3 }')" "$files/usr/local/lib/"
+ldconfig -r "$files"
 tar -C "$work" -czf "$files/opt/prebuilt/$version/confluent-kafka-javascript-$version-$platform.tar.gz" Release
 
 tar -C "$files" -c . | docker import --change 'ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin' \

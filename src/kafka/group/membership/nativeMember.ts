@@ -2,7 +2,7 @@
  * Adapts librdkafka's consumer (@confluentinc/kafka-javascript, node-rdkafka style API) to a queue of events: assigned,
  * revoked, lost, failed and log. No exception escapes the callbacks.
  *
- * Note: the binding (1.10.1) drops the code of error events, so it is recovered from librdkafka's message.
+ * Note: the binding (1.11.1) drops the code of error events, so it is recovered from librdkafka's message.
  */
 import { Deferred, Effect, Queue } from "effect"
 import { lazyRequire } from "../../../util/lazyRequire.ts"

@@ -18,7 +18,7 @@ const KEEP_ALIVE_MS = 60_000
 /** For every socket and HTTP request. */
 export const CONNECT_OPTIONS = {
   lookup: new HostResolver().lookup,
-  // A host may have several addresses, some of them unreachable. By default Node abandons each but the last after 250 ms, so
+  // A host may have several addresses, some of them unreachable. By default Node abandons each but the last after 500 ms, so
   // with a longer round trip, connecting would fail whenever the last address is unreachable.
   autoSelectFamilyAttemptTimeout: Math.max(getDefaultAutoSelectFamilyAttemptTimeout(), 1_000)
 }
