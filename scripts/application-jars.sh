@@ -11,7 +11,7 @@ if [ ! -d "$final" ]; then
   open_work
   alone='<exclusions><exclusion><groupId>*</groupId><artifactId>*</artifactId></exclusion></exclusions>'
   dependencies="$(dependency org.apache.kafka kafka-streams "$version")
-    $(dependency org.apache.kafka connect-file "$(pinned connectFile)" "$alone") $(dependency org.slf4j slf4j-simple 1.7.36)"
+    $(dependency org.apache.kafka connect-file "$version" "$alone") $(dependency org.slf4j slf4j-simple 1.7.36)"
   copy_dependencies "$work/made" "$dependencies" -DincludeArtifactIds=kafka-streams,rocksdbjni,connect-file,slf4j-simple ||
     fail "Kafka Streams $version and the file connectors could not be downloaded through Maven (see the lines above)."
   publish "$final"
