@@ -112,6 +112,7 @@ const withFailureLog = (address: string) =>
     HttpClient.HttpClient,
     Effect.gen(function*() {
       const client = yield* HttpClient.HttpClient
+      // `report` runs inside the exporter, whose logging is turned off, so it restores this level.
       const level = yield* References.MinimumLogLevel
       let lastFailure: string | null = null
       const report = (failure: string | null): Effect.Effect<void> => {

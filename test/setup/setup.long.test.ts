@@ -79,7 +79,7 @@ const setup = (
   return { code: status, lines: stderr.trim().split("\n"), out: stdout }
 }
 
-/** It names its own folder as Node's, because the real one may hold npm and Maven too. */
+/** Reports the fake commands' folder as Node's. The setup puts that first on the PATH, and the real one may hold npm and Maven. */
 const node = `case $* in *"dirname(process.execPath)"*) dirname "$0" ;; *) exec "${process.execPath}" "$@" ;; esac`
 const npm = "exit 0"
 const java = (version: string) => `echo 'openjdk version "${version}" 2025-01-01' >&2`

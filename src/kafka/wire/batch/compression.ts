@@ -19,8 +19,8 @@ import { compressSnappy, compressSnappyAsync, decompressSnappy, joinBlocks } fro
 import { chooseInflate, type Inflate, type ZlibCodec } from "./zlibContext.ts"
 
 /**
- * Finds the end of a zstd frame from its block headers (RFC 8878). A batch may hold several frames, and Node's public
- * function ignores a later one whose beginning is damaged.
+ * Finds the end of a zstd frame from its block headers (RFC 8878). A batch may hold several frames, and
+ * `zstdDecompressSync` silently stops at a later frame whose magic number is damaged.
  */
 const MAGIC = 0xfd2f_b528
 /** The low four bits of a skippable frame's magic number are free. */
