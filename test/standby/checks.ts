@@ -28,9 +28,12 @@ export const sampleReadyClaims = async (standby: Standby): Promise<void> => {
   const flows = await readFlows(standby)
   appendFileSync(join(standby.site.folder, "status.jsonl"), `${JSON.stringify({ at: new Date(), flows })}\n`)
   if (!flows.some(({ failover }) => failover?.ready === true)) return
-  for (const { behindRecords, group, syncedAt } of flows.flatMap(({ groups = [] }) => groups)) {
+  for (const { behindBelow, behindRecords, group, syncedAt } of flows.flatMap(({ groups = [] }) => groups)) {
     const workload = standby.workloads.find(({ application }) => application.group === group)
-    if (typeof syncedAt === "string") await workload?.sample({ behindRecords, syncedAtMs: Date.parse(syncedAt) })
+    if (typeof syncedAt !== "string") continue
+    // A process that is not the leader may have only an upper bound.
+    const atMost = behindBelow === undefined ? behindRecords : behindBelow - 1
+    await workload?.sample({ behindRecords: atMost, syncedAtMs: Date.parse(syncedAt) })
   }
 }
 
