@@ -144,6 +144,7 @@ it.concurrent("finds the ids from a hidden subject, and replaces their copy", ()
       )
     assert.deepStrictEqual(await readSchemas(), ["\"string\""])
     eastRegistry.readable = null
+    await until(() => westRegistry.subjects.has("east.users-value"), { ...WAIT, what: "the subject's copy" })
     assert.match(await runNext(1), /\b1 altered/)
 
     await runNext()
