@@ -57,11 +57,28 @@ const bytes = (value: Buffer | string | null | undefined): Buffer | null =>
   value === null || value === undefined ? null : Buffer.from(value)
 
 const queueFull = -184
-const fatalError = -150
 /** After a fatal error, librdkafka reports the records that it purges. It may never report one that was being queued. */
 const PURGE_MS = 5_000
 
-const send = async (producer: Sender, records: Iterable<LoadRecord>): Promise<ReadonlyArray<number>> => {
+interface FatalError {
+  readonly message: string
+  readonly purgedAtMs: number
+}
+
+/** Only librdkafka's log marks an error as fatal. The add-on's error events have neither a code nor `isFatal`. */
+const watchFatalError = (producer: Sender): () => FatalError | undefined => {
+  let fatal: FatalError | undefined
+  producer.on("event.log", ({ fac, message }) => {
+    if (fac === "FATAL") fatal ??= { message, purgedAtMs: Date.now() + PURGE_MS }
+  })
+  return () => fatal
+}
+
+const send = async (
+  producer: Sender,
+  records: Iterable<LoadRecord>,
+  getFatalError: () => FatalError | undefined
+): Promise<ReadonlyArray<number>> => {
   const offsets: Array<number> = []
   const failures: Array<Error> = []
   let sent = 0
@@ -71,12 +88,6 @@ const send = async (producer: Sender, records: Iterable<LoadRecord>): Promise<Re
     if (error) failures.push(toError("delivery", error))
     else offsets[report.opaque as number] = report.offset
   }
-  let purgedAtMs = Infinity
-  const onError = ({ code, isFatal }: { code?: number; isFatal?: boolean }) => {
-    if (code === fatalError || isFatal === true) purgedAtMs = Math.min(purgedAtMs, Date.now() + PURGE_MS)
-  }
-  const events: NodeJS.EventEmitter = producer
-  events.on("event.error", onError)
   producer.on("delivery-report", onReport)
   const produce = ({ headers, key, partition, timestamp, topic, value }: LoadRecord): boolean => {
     try {
@@ -95,17 +106,16 @@ const send = async (producer: Sender, records: Iterable<LoadRecord>): Promise<Re
       // Lets delivery reports in between.
       if (sent % 10_000 === 0) await new Promise(setImmediate)
     }
-    await until(() => answered === sent || Date.now() >= purgedAtMs, {
-      what: () => `the broker's word on ${sent - answered} of ${sent} records`,
+    await until(() => answered === sent || Date.now() >= (getFatalError()?.purgedAtMs ?? Infinity), {
+      what: () => `the delivery reports of ${sent - answered} of ${sent} records`,
       timeoutMs: 120_000,
       everyMs: 10
     })
   } finally {
     producer.off("delivery-report", onReport)
-    events.off("event.error", onError)
   }
   if (answered < sent) {
-    throw new Error(`the producer had a fatal error, with ${sent - answered} of ${sent} records open`)
+    throw new Error(`${sent - answered} of ${sent} records got no delivery report: ${getFatalError()?.message}`)
   }
   if (failures.length > 0) throw new Error(`${failures.length} of ${sent} records failed: ${failures[0]?.message}`)
   return offsets
@@ -114,13 +124,14 @@ const send = async (producer: Sender, records: Iterable<LoadRecord>): Promise<Re
 export const openLoader = async (cluster: Bootstrap, options: LoaderOptions = {}): Promise<Loader> => {
   const { Producer } = await import("./rdkafka.ts")
   const producer = new Producer(settings(cluster, options), {})
+  const getFatalError = watchFatalError(producer)
   await connect(producer)
   producer.setPollInterval(5)
   if (options.transactionalId !== undefined) {
     await call("initTransactions", (done) => producer.initTransactions(60_000, done as never))
   }
   return {
-    send: (records) => send(producer, records),
+    send: (records) => send(producer, records, getFatalError),
     begin: () => call("beginTransaction", (done) => producer.beginTransaction(done as never)),
     commit: () => call("commitTransaction", (done) => producer.commitTransaction(60_000, done as never)),
     abort: () => call("abortTransaction", (done) => producer.abortTransaction(60_000, done as never)),
