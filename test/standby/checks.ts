@@ -32,8 +32,9 @@ export const sampleReadyClaims = async (standby: Standby): Promise<void> => {
     const workload = standby.workloads.find(({ application }) => application.group === group)
     if (typeof syncedAt !== "string") continue
     // A process that is not the leader may have only an upper bound.
-    const atMost = behindBelow === undefined ? behindRecords : behindBelow - 1
-    await workload?.sample({ behindRecords: atMost, syncedAtMs: Date.parse(syncedAt) })
+    const isCount = behindBelow === undefined
+    const atMost = isCount ? behindRecords : behindBelow - 1
+    await workload?.sample({ behindRecords: atMost, isCount, syncedAtMs: Date.parse(syncedAt) })
   }
 }
 

@@ -25,7 +25,7 @@ const moveApplication = async ({ journal, site: { west } }: Standby, workload: W
   await Promise.all([producer.stop(), consumer.stop()])
   journal.check(`the clients of ${topic} get no error`, errors)
   const resumed = consumer.records.map(([first]) => first?.index ?? 0)
-  const claim = samples.at(-1)
+  const claim = samples.findLast(({ isCount }) => isCount)
   journal.log(`${topic}: written ${workload.producer.ends()}, mirrored ${ends}, ${group} resumed at ${resumed}`)
   journal.check(
     `${group} skips no record, and rereads no more than was last reported`,

@@ -17,6 +17,8 @@ type Indexes = ReadonlyArray<number>
 export interface ReadyClaim {
   readonly syncedAtMs: number
   readonly behindRecords: number
+  /** False if `behindRecords` is only an upper bound. */
+  readonly isCount: boolean
 }
 
 interface ReadySample extends ReadyClaim {
