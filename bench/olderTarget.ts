@@ -109,7 +109,7 @@ interface Pair {
 
 const printTable = (pairs: ReadonlyArray<Pair>): void => {
   print(
-    `\n| load | figure | Kafka ${versions.kafka} | Kafka ${values.kafka} | ratio | lowest and highest ratio | pairs of runs |`
+    `\n| load | figure | Kafka ${versions.kafka} | Kafka ${values.kafka} | median ratio | lowest and highest ratio | pairs of runs |`
   )
   print(`|${" --- |".repeat(7)}`)
   for (const [row, own] of Map.groupBy(pairs, (pair) => pair.row)) {
