@@ -1,6 +1,6 @@
-import { it } from "@effect/vitest"
+import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { expect, vi } from "vitest"
+import { vi } from "vitest"
 import * as Code from "../../src/kafka/wire/protocol/errorCodes.ts"
 import { initProducerId } from "../../src/kafka/wire/messages/initProducerId.ts"
 import { makeEmbedded } from "./embedded/embedded.ts"
@@ -18,7 +18,8 @@ it.live("a loader that is denied a producer id fails with that cause, even if it
     // This is how a record looks that librdkafka has queued just after its purge.
     vi.spyOn(Producer.prototype, "produce").mockReturnValue(true)
 
-    const loading = load(cluster, makeRecords({ topic: "orders", count: 1 }))
+    const records = makeRecords({ topic: "orders", count: 1 })
+    const outcome = yield* Effect.promise(() => load(cluster, records).then(() => "loaded", String))
 
-    yield* Effect.promise(() => expect(loading).rejects.toThrow(/Cluster authorization failed/))
+    assert.include(outcome, "Cluster authorization failed")
   }))
