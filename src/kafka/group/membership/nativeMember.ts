@@ -90,6 +90,8 @@ const FATAL_ON_CONNECT: ReadonlySet<number> = new Set([AUTHENTICATION_FAILURE, -
  * follows it, although the broker has seen no credentials, and librdkafka connects again by itself.
  */
 const INTERRUPTED_LOGIN = /mechanism handshake failed: Local: (?:Broker transport failure|Timed out|SSL error)/
+/** Matches librdkafka's log line for a failed login, unless its request got no response. */
+const REJECTED_LOGIN = /\bSASL (?!.*failed: Local: )/
 /**
  * Matches librdkafka's log line for a rejected client or broker certificate. It reads certificates once, so only a new client
  * picks up renewed files. The error code is not enough: it is also used when a broker disconnects during a handshake.
@@ -140,6 +142,8 @@ export class NativeMember {
   /** Receives fatal errors during the first connection, so that `connect` can fail early. */
   onFatal: ((error: MembershipError) => void) | null = null
   #lastFailure = ""
+  /** An error event comes only with the next poll. By then, a lost connection may have replaced `#lastFailure`. */
+  #rejectedLogin: string | null = null
   /** The interrupted logins whose error event is still to come. */
   #interruptedLogins = 0
 
@@ -182,7 +186,8 @@ export class NativeMember {
   /** Queues an asynchronous client error as a failure or a log line. */
   report(operation: string, error: NativeError): void {
     const code = error.code === undefined || error.code === -1 ? codeOf(error.message ?? "") : error.code
-    const detail = FATAL_ON_CONNECT.has(code) && this.#lastFailure !== "" ? `: ${this.#lastFailure}` : ""
+    const cause = this.#rejectedLogin ?? this.#lastFailure
+    const detail = FATAL_ON_CONNECT.has(code) && cause !== "" ? `: ${cause}` : ""
     const known = this.error(operation, { code, message: `${error.message ?? "unknown"}${detail}` })
     if (code === AUTHENTICATION_FAILURE && this.#interruptedLogins > 0) {
       this.#interruptedLogins--
@@ -195,8 +200,11 @@ export class NativeMember {
   /** Handles librdkafka's log, whose FAIL lines have more detail than its error events. */
   #logged(line: { readonly fac?: unknown; readonly message?: unknown }): void {
     const text = String(line.message).replace(/^\[thrd:[^\]]*\]: /, "")
-    if (line.fac === "FAIL") this.#lastFailure = text
-    if (line.fac === "FAIL" && INTERRUPTED_LOGIN.test(text)) this.#interruptedLogins++
+    if (line.fac === "FAIL") {
+      this.#lastFailure = text
+      if (REJECTED_LOGIN.test(text)) this.#rejectedLogin = text
+      if (INTERRUPTED_LOGIN.test(text)) this.#interruptedLogins++
+    }
     this.#offer(
       REFUSED_CERTIFICATE.test(text)
         ? { kind: "failed", error: this.error("poll", { code: -181, message: text }) }
