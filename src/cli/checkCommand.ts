@@ -20,7 +20,7 @@ import { renderReadiness } from "./failoverLines.ts"
 import { pointToReference, renderFindings } from "./findingLines.ts"
 import { guaranteeLines } from "./guaranteeLines.ts"
 import { indent, table } from "./table.ts"
-import { listStopping } from "../flow/findings/verdict.ts"
+import { listStopping } from "../flow/findings/policy.ts"
 import { kafkaError } from "../kafka/wire/protocol/kafkaErrors.ts"
 
 export interface CheckArgs {

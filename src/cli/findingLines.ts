@@ -6,7 +6,7 @@ import {
   describeJudged,
   type FindingUse,
   type JudgedFinding
-} from "../flow/findings/verdict.ts"
+} from "../flow/findings/policy.ts"
 import { describeRest, type Detail, listNames, takeShown } from "./detail.ts"
 import {
   type ClusterAliases,

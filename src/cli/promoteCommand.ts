@@ -15,7 +15,7 @@ import { countOpenFindings } from "./failoverLines.ts"
 import { nameProblems, pointToReference, renderFindings, type ShownFinding } from "./findingLines.ts"
 import { indent, table } from "./table.ts"
 import { renderVerify } from "./verifyCommand.ts"
-import { listStopping } from "../flow/findings/verdict.ts"
+import { listStopping } from "../flow/findings/policy.ts"
 
 const UNIT_MS: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: 3_600_000 }
 

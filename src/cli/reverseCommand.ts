@@ -13,7 +13,7 @@ import { defineReportCommand, printError } from "./command.ts"
 import { type Detail, layOutReport, listNames, takeShown } from "./detail.ts"
 import { nameProblems, pointToReference, renderAdvice, renderFindings, type ShownFinding } from "./findingLines.ts"
 import { indent, table } from "./table.ts"
-import { listStopping } from "../flow/findings/verdict.ts"
+import { listStopping } from "../flow/findings/policy.ts"
 
 /** The operator chooses for each topic, so a long table has a row for each topic in place of each partition, and loses none. */
 const tabulateStranded = (stranded: ReversedFlow["stranded"], detail: Detail): string =>

@@ -2,7 +2,7 @@
 import { Effect, Result, type Scope } from "effect"
 import { type CommandFailure, toFailures } from "./session/errors.ts"
 import type { Finding } from "../flow/findings/finding.ts"
-import { type FindingPolicy, mustStop } from "../flow/findings/verdict.ts"
+import { type FindingPolicy, mustStop } from "../flow/findings/policy.ts"
 import { inSpan } from "../util/span.ts"
 import type { WatchedRun } from "./commandRun.ts"
 

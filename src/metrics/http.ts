@@ -111,7 +111,7 @@ const send = (responses: ReadonlyArray<ServerResponse>, { body, code, headers, t
 const MAX_REST = Duration.seconds(1)
 
 /** Lets the event loop poll its sockets, which yielding to other fibers does not guarantee. */
-const nextTurn = Effect.callback<void>((resume) => void setImmediate(() => resume(Effect.void)))
+const nextIteration = Effect.callback<void>((resume) => void setImmediate(() => resume(Effect.void)))
 
 /**
  * Equal requests that wait at the same time share one response, which is made after the last of them has arrived. A route that was
@@ -120,12 +120,12 @@ const nextTurn = Effect.callback<void>((resume) => void setImmediate(() => resum
 const makeHandler = (table: ReturnType<typeof routes>, listenHost: string) => {
   const waiting = new Map<string, Array<ServerResponse>>()
   const serve = Effect.fnUntraced(function*(key: string, request: RouteRequest, responses: Array<ServerResponse>) {
-    yield* nextTurn
+    yield* nextIteration
     while (responses.length > 0) {
       const served = responses.splice(0)
       const [took, response] = yield* Effect.timed(respond(table, request))
       send(served, response)
-      yield* Duration.toMillis(took) < 1 ? nextTurn : Effect.sleep(Duration.min(took, MAX_REST))
+      yield* Duration.toMillis(took) < 1 ? nextIteration : Effect.sleep(Duration.min(took, MAX_REST))
     }
     waiting.delete(key)
   })

@@ -4,7 +4,7 @@
  *
  * Calls that are quick and wait for nothing need none of this, so the lane makes them while it copies (inlineCalls.ts).
  *
- * Partitions share the lane's `concurrency`, and take turns. If every call in progress is slow, a partition without a call
+ * Partitions share the lane's `concurrency`, round-robin. If every call in progress is slow, a partition without a call
  * may start one above that limit, or a single hanging call would stop a lane that has the default of 1.
  *
  * A call that fails temporarily is repeated after its record's own backoff, while the calls for later records continue. When
@@ -27,8 +27,8 @@ import { InlineCalls, type StartedCall } from "./inlineCalls.ts"
 
 /** A call that has taken this long no longer keeps other partitions waiting. */
 export const SLOW_CALL_MS = 1_000
-/** How long one partition comes first. A turn of one call would slow every partition down to the slowest one. */
-const TURN_MS = 200
+/** How long one partition comes first. A time slice of one call would slow every partition down to the slowest one. */
+const TIME_SLICE_MS = 200
 /** How often the lane checks whether unfinished records have been skipped, or mirrored by another lane. */
 const RECHECK_MS = 2_000
 /** For each surplus delivery of a partition, the lane waits this long before it fetches another. */
@@ -85,16 +85,16 @@ export class CallScheduler {
   readonly #clock: Clock.Clock
   readonly #concurrency: number
   readonly #partitions = new Map<string, PartitionCalls>()
-  /** The partitions that have a call to start, in the order of their turns. */
+  /** The partitions that have a call to start, in round-robin order. */
   readonly #queue = new Set<PartitionCalls>()
   /** The start times of the calls in progress, oldest first. */
   readonly #startTimes: Array<number> = []
   readonly #changed = Latch.makeUnsafe(false)
   #deliveryCount = 0
-  #turnEndMs = -Infinity
+  #timeSliceEndMs = -Infinity
   /** When a partition last started a call after one that had failed. */
   #lastProbeMs = -Infinity
-  /** Null if no call has started in this turn of the event loop. */
+  /** Null if no call has started in this iteration of the event loop. */
   #sliceEndMs: number | null = null
   #isStopped = false
 
@@ -129,7 +129,7 @@ export class CallScheduler {
   }
 
   /**
-   * The partitions that need no more records now. Members that kept acquiring while they wait for their turns would cut a
+   * The partitions that need no more records now. Members that kept acquiring while they wait for earlier offsets would cut a
    * partition into small ranges, each of which takes a commit. They still fetch now and then, to receive redelivered records.
    */
   listSupplied(): ReadonlyArray<TopicPartition> {
@@ -326,10 +326,10 @@ export class CallScheduler {
     const hasRoom = this.#startTimes.length < this.#concurrency
     if (!hasRoom && !this.#areAllSlow(nowMs)) return undefined
     const share = hasRoom ? Math.ceil(this.#concurrency / this.#queue.size) : 1
-    if (nowMs >= this.#turnEndMs) {
+    if (nowMs >= this.#timeSliceEndMs) {
       const [first] = this.#queue
       if (first !== undefined && this.#queue.delete(first)) this.#queue.add(first)
-      this.#turnEndMs = nowMs + TURN_MS
+      this.#timeSliceEndMs = nowMs + TIME_SLICE_MS
     }
     const { intervalMs } = this.#rate
     let leastFailed: PartitionCalls | undefined

@@ -225,7 +225,7 @@ export class DeliveryCalls {
   }
 
   /**
-   * A large batch is decompressed again for each window of its records. A turn (`BatchDecoder`) would last for all the calls, and
+   * A large batch is decompressed again for each window of its records. A slot (`BatchDecoder`) would be held for all the calls, and
    * let a slow one hold up other partitions.
    */
   *#readBatch(batch: DeliveredBatch): Generator<NextRecord, undefined> {

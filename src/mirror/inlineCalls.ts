@@ -5,7 +5,7 @@
  * outlives the decompressed batch, which is safe because only a user's code waits, and it has a copy of the record.
  */
 import type { Clock } from "effect"
-import { setImmediate as nextTurn } from "node:timers/promises"
+import { setImmediate as nextIteration } from "node:timers/promises"
 import { monotonicMs } from "../kafka/wire/retry.ts"
 import { type CallRate, QUICK_CALL_MS, ROUND_MS, SLICE_MS } from "./callRate.ts"
 import { copyDelivery } from "./copy/copy.ts"
@@ -44,7 +44,7 @@ export class InlineCalls {
   #handover: Handover | null = null
   /** Ends the wait for the current call's promise. */
   #abandon: (() => void) | null = null
-  #isTurnWatched = false
+  #isIterationWatched = false
 
   constructor(clock: Clock.Clock, rate: CallRate) {
     this.#clock = clock
@@ -77,7 +77,7 @@ export class InlineCalls {
     if (this.isRoundOver) return null
     if (this.#spentMs >= this.#sliceEndMs) {
       this.#sliceEndMs = this.#spentMs + SLICE_MS
-      return nextTurn().then(() => this.#call(chain, record))
+      return nextIteration().then(() => this.#call(chain, record))
     }
     const startMs = monotonicMs(this.#clock)
     const result = chain.apply(record)
@@ -98,12 +98,12 @@ export class InlineCalls {
     return result
   }
 
-  /** Waits until the event loop's next turn. A function that is only declared async, or has a cached result, is done by then. */
+  /** Waits until the event loop's next iteration. A function that is only declared async, or has a cached result, is done by then. */
   #awaitBriefly(result: Promise<TransformOutcome>, startMs: number): Promise<InlineOutcome> {
-    if (!this.#isTurnWatched) {
-      this.#isTurnWatched = true
+    if (!this.#isIterationWatched) {
+      this.#isIterationWatched = true
       setImmediate(() => {
-        this.#isTurnWatched = false
+        this.#isIterationWatched = false
         this.#abandon?.()
       })
     }

@@ -350,6 +350,6 @@ export const prepareWork = Effect.fnUntraced(function*<E>(lane: LaneContext<E>, 
     if (lane.queue.isOrdered && waiting.length > before) stopped.add(partitionNameOf(taken.delivery))
   }
   lane.queue.putBack(waiting)
-  if (isRoundOver()) { for (const { delivery } of work) lane.queue.endTurn(delivery) }
+  if (isRoundOver()) { for (const { delivery } of work) lane.queue.moveLast(delivery) }
   return work
 })

@@ -162,7 +162,7 @@ export class LaneQueue {
   readonly sequencer: Sequencer | null
   readonly #options: QueueOptions
   readonly #allowance: PartitionAllowance
-  /** In the order of their turns. */
+  /** In round-robin order. */
   readonly #partitions = new Map<string, Partition>()
   /** Null once the fetch is done, until the lane has tried its records. Such a partition is not evicted. */
   readonly #refetches = new Map<Partition, Refetch | null>()
@@ -225,7 +225,7 @@ export class LaneQueue {
   }
 
   /** Lets all other partitions come before this one. */
-  endTurn(delivery: Delivery): void {
+  moveLast(delivery: Delivery): void {
     const key = this.#keyOf(delivery)
     const partition = this.#open(delivery)
     this.#partitions.delete(key)
@@ -420,13 +420,13 @@ export class LaneQueue {
     })
   }
 
-  /** Removes the first part of an item, or all of it. Its partition has had a turn, so it goes last. */
+  /** Removes the first part of an item, or all of it. Its partition has been served, so it goes last. */
   #remove(item: QueueItem, part: Delivery): QueueItem {
     const partition = this.#open(part)
     const isWhole = endOf(part.ranges) === endOf(item.delivery.ranges)
     const rest = isWhole ? [] : [makeItem(deliveryFrom(item.delivery, endOf(part.ranges)))]
     partition.items = partition.items.toSpliced(partition.items.indexOf(item), 1, ...rest)
-    this.endTurn(part)
+    this.moveLast(part)
     this.sequencer?.startWriting(part)
     this.#allowance.add(part)
     return isWhole ? item : narrowItem(item, part)

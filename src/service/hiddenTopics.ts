@@ -1,7 +1,7 @@
 /** Reports the hidden topics of a flow that has no failover check, because it runs until it has caught up, or sees no topic at all. */
 import { Clock, Effect } from "effect"
 import { judgeForFlow } from "../checks/failover/readiness.ts"
-import { applyCheck, readVerdict, toFailoverStatus } from "../checks/failover/readiness/verdict.ts"
+import { applyCheck, readVerdict, toFailoverStatus } from "../checks/failover/readiness/readinessVerdict.ts"
 import { reportUnlisted } from "../checks/failover/unlistedTopics.ts"
 import type { FailoverStatus } from "../metrics/failoverStatus.ts"
 import { findHiddenTopics } from "../progress/lag/hiddenTopics.ts"

@@ -20,7 +20,7 @@ import type { Skips } from "../mirror/skips.ts"
 import { type Assignments, makeAssignments } from "../mirror/sources/assignments.ts"
 import type { Source } from "../mirror/sources/delivery.ts"
 import { openSourceLog } from "../mirror/sources/fetchHole.ts"
-import { TopicTurns, withTurns } from "../mirror/topicTurns.ts"
+import { FairScheduler, withFairQueuing } from "../mirror/fairQueuing.ts"
 import type { MemoryShare } from "../util/memoryBudget.ts"
 import {
   laneBufferBytes,
@@ -77,7 +77,7 @@ interface SharedParts extends TargetResolverOptions {
   readonly isTransactional: boolean
   readonly limits: Required<TransactionLimits>
   /** Shares max.bytes.per.second between the topics. Null without that setting. */
-  readonly turns: TopicTurns | null
+  readonly scheduler: FairScheduler | null
   readonly assignments: Assignments
   /** The applications' share groups, which need small batches and transactions. */
   readonly shareGroups: Effect.Success<typeof watchShareReaders>
@@ -99,7 +99,7 @@ const openSharedParts = Effect.fnUntraced(function*(listTopics: ListTopics, stop
     stopping,
     isTransactional,
     limits: yield* makeTransactionLimits(flow, settings, target, rateLimit),
-    turns: rateLimit === undefined ? null : new TopicTurns(rateLimit),
+    scheduler: rateLimit === undefined ? null : new FairScheduler(rateLimit),
     assignments: makeAssignments(metrics.partitionCount),
     shareGroups,
     // Outside a transaction, a producer never has more requests in flight than a broker remembers (sequences.ts).
@@ -222,7 +222,7 @@ const makeWriteChecks = Effect.gen(function*() {
 })
 
 /** Adds to the consumer, from the inside out: fetches by offset, the start filter or equal offsets, the rate limit, and repair. */
-const wrapConsumer = Effect.fnUntraced(function*({ equal, limits, name, turns }: LaneParts, consumer: LaneInput) {
+const wrapConsumer = Effect.fnUntraced(function*({ equal, limits, name, scheduler }: LaneParts, consumer: LaneInput) {
   const { flow } = yield* Flow
   const { source: cluster } = yield* Clusters
   const { controlLog } = yield* Control
@@ -233,9 +233,9 @@ const wrapConsumer = Effect.fnUntraced(function*({ equal, limits, name, turns }:
   let source: LaneInput = { ...consumer, log: openSourceLog({ cluster, purpose, readCommitted }) }
   if (source.mode === "share") source = withStartFilter(source, controlLog, flow.groupId, yield* Effect.scope)
   else if (equal !== undefined) source = equal.wrap(source)
-  if (turns !== null) {
-    source = yield* withTurns(source, {
-      turns,
+  if (scheduler !== null) {
+    source = yield* withFairQueuing(source, {
+      scheduler,
       budget: limits.budget,
       maxBytes: laneBufferBytes(flow),
       topicCount: () => topics.list.length,

@@ -20,7 +20,7 @@ import type { FlowHandle } from "./flowHandle.ts"
 import { UNKNOWN_OTHERS } from "./summary/conditions.ts"
 import { isNotable, listReportedProblems, makeReport, NOTABLE_REREADS, outlineReport } from "./summary/processReport.ts"
 import { ProcessReport } from "./summary/reportFormat.ts"
-import { readStoredVerdict } from "../flow/state/verdict.ts"
+import { readStoredVerdict } from "../flow/state/storedVerdict.ts"
 import { json, OnePart } from "../flow/control/fields.ts"
 
 /** [process id]: it exists only while the process has something to report, and counts only while that is in the leader election group. */

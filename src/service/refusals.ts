@@ -31,7 +31,7 @@ import {
   NEXT_STEP,
   type Remedy
 } from "../flow/findings/finding.ts"
-import type { JudgedFinding } from "../flow/findings/verdict.ts"
+import type { JudgedFinding } from "../flow/findings/policy.ts"
 import {
   CONSUMER_MODE_SETTINGS,
   findUnmetRequirements,

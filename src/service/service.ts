@@ -35,7 +35,7 @@ import { listDirections } from "../config/reverseFlow.ts"
 import type { FlowError } from "./errors.ts"
 import { shareControlTopics } from "../flow/control/otherControlTopics.ts"
 import { shareListings } from "../topics/recentListings.ts"
-import { makeStartTurns } from "./startTurns.ts"
+import { makeStartSlots } from "./startSlots.ts"
 
 export interface ServiceOptions {
   /** Exit once every record that the source had at the start is mirrored and acknowledged. */
@@ -149,14 +149,14 @@ const makeLauncher = Effect.fnUntraced(function*(
   run: RunFlow
 ) {
   const { before = () => Effect.void } = options
-  const awaitTurn = yield* makeStartTurns
+  const awaitStartSlot = yield* makeStartSlots
   const supervision: Supervision = {
     ...options,
     all,
     run: (handle) => {
       handle.state.url = running.url
       return Effect.flatMap(
-        Effect.andThen(awaitTurn, before(handle.flow.name)),
+        Effect.andThen(awaitStartSlot, before(handle.flow.name)),
         () => run(followFile(() => running.config), handle)
       )
     },

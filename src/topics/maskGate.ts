@@ -40,7 +40,7 @@ export class MaskGate {
   readonly #context: ConnectedFlow
   readonly #clock: Clock.Clock
   readonly #fork: (read: Effect.Effect<void>) => unknown
-  readonly #turns = Semaphore.makeUnsafe(TRIALS_AT_ONCE)
+  readonly #slots = Semaphore.makeUnsafe(TRIALS_AT_ONCE)
   readonly #hasMasks: boolean
   /** By source topic name. */
   readonly #topics = new Map<string, GatedTopic>()
@@ -73,7 +73,7 @@ export class MaskGate {
     if (!trial.hasTried(range)) gated.waiting.set(range.partition, range)
     if (monotonicMs(this.#clock) >= gated.nextReadMs) {
       gated.nextReadMs = Infinity
-      this.#fork(this.#turns.withPermit(this.#read(gated)))
+      this.#fork(this.#slots.withPermit(this.#read(gated)))
     }
     const [unproven] = trial.listUnproven()
     if (unproven !== undefined) {

@@ -31,7 +31,7 @@ const FIRST_CAPACITY = 256
 
 /** A table of this size takes 100 to 250 MB. */
 export const MAX_KEYS = 4_000_000
-/** A table of up to this size takes under 10 MB, and needs no turn. */
+/** A table of up to this size takes under 10 MB, and needs no slot. */
 export const SMALL_KEYS = 2 ** 17
 
 export const NO_ROW = -1
@@ -120,46 +120,46 @@ export class KeyTable<Name extends string> {
 }
 
 /** Something scarce that a scan may need for its reads. Its other holders may be waiting for a large table, so the scan takes it first. */
-export interface ReadTurn {
+export interface ReadSlot {
   readonly isTaken: () => boolean
   readonly take: Effect.Effect<void>
 }
 
-export const NO_READ_TURN: ReadTurn = { isTaken: () => true, take: Effect.void }
+export const NO_READ_SLOT: ReadSlot = { isTaken: () => true, take: Effect.void }
 
 /** Open while the process has no large table. */
-const largeTableTurn = Latch.makeUnsafe(true)
+const largeTableSlot = Latch.makeUnsafe(true)
 
 /**
  * Calls `scan` with empty tables. It must add all keys to each, and every key then ends up in exactly one.
  *
- * The process has one large table at a time. A table cannot wait for that turn in the middle of a read, so without it the table
+ * The process has one large table at a time. A table cannot wait for that slot in the middle of a read, so without it the table
  * finishes a small slice, and the other keys wait.
  */
 export const scanSlices = Effect.fnUntraced(function*<Name extends string, A, E>(
   makeColumns: MakeColumns<Name>,
   maxKeys: number,
   scan: (table: KeyTable<Name>) => Effect.Effect<A, E>,
-  readTurn: ReadTurn = NO_READ_TURN
+  readSlot: ReadSlot = NO_READ_SLOT
 ): Effect.fn.Return<ReadonlyArray<A>, E, Scope.Scope> {
-  const turn = { isHeld: false, isAwaited: false }
-  const takeTurn = (): boolean => turn.isHeld ||= readTurn.isTaken() && largeTableTurn.closeUnsafe()
+  const slot = { isHeld: false, isAwaited: false }
+  const takeSlot = (): boolean => slot.isHeld ||= readSlot.isTaken() && largeTableSlot.closeUnsafe()
   const hasRoom = (size: number): boolean => {
     if (size >= maxKeys) return false
     if (size < SMALL_KEYS) return true
-    turn.isAwaited ||= !takeTurn()
-    return !turn.isAwaited
+    slot.isAwaited ||= !takeSlot()
+    return !slot.isAwaited
   }
-  yield* Effect.addFinalizer(() => turn.isHeld ? largeTableTurn.open : Effect.void)
+  yield* Effect.addFinalizer(() => slot.isHeld ? largeTableSlot.open : Effect.void)
   const results: Array<A> = []
   for (let slice = ALL; slice.from < ALL.to;) {
     const table = new KeyTable(makeColumns, hasRoom, slice)
     results.push(yield* scan(table))
     const { from, to } = table.slice
-    slice = { from: to, to: turn.isAwaited ? ALL.to : to + (to - from) }
-    if (turn.isAwaited) yield* readTurn.take
-    while (turn.isAwaited && !takeTurn()) yield* largeTableTurn.await
-    turn.isAwaited = false
+    slice = { from: to, to: slot.isAwaited ? ALL.to : to + (to - from) }
+    if (slot.isAwaited) yield* readSlot.take
+    while (slot.isAwaited && !takeSlot()) yield* largeTableSlot.await
+    slot.isAwaited = false
   }
   return results
 }, Effect.scoped)

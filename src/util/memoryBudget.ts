@@ -3,7 +3,7 @@
  *
  * - Each lane, and each read of a range of offsets, has a share. It sizes its fetches, transactions and decompressed records by that.
  *   A share is a limit and not a lock, so a blocked lane never makes another wait, and one batch is always admitted.
- * - Batches that are being re-encoded take turns. That work never waits for a cluster or for a user's service.
+ * - Batches that are being re-encoded wait for one of a few slots. That work never waits for a cluster or for a user's service.
  */
 import { Context, Effect, type Scope } from "effect"
 
@@ -70,7 +70,7 @@ export const bufferBytesOf = (share: MemoryShare): number => Math.ceil(share.byt
 export const fetchBytesOf = (share: MemoryShare): number => Math.ceil(share.bytes() / 8)
 
 /** Admits a number of holders at a time, in the order of their requests. */
-export class Turns {
+export class Slots {
   readonly #waiting: Array<() => void> = []
   #free: number
 
@@ -78,14 +78,14 @@ export class Turns {
     this.#free = count
   }
 
-  /** Returns undefined if the turn begins at once. */
+  /** Returns undefined if the caller has a slot at once. */
   take(): Promise<void> | undefined {
     if (this.#free === 0) return new Promise((begin) => this.#waiting.push(begin))
     this.#free--
     return undefined
   }
 
-  readonly end = (): void => {
+  readonly release = (): void => {
     const next = this.#waiting.shift()
     if (next === undefined) this.#free++
     else next()
@@ -93,6 +93,6 @@ export class Turns {
 }
 
 /** A group of ordinary batches needs up to about 20 MB until it is compressed again. Node compresses on four threads. */
-export const reencodingTurns = new Turns(4)
+export const reencodingSlots = new Slots(4)
 /** A batch at the decompression limit needs about 400 MB. */
-export const largeBatchTurns = new Turns(1)
+export const largeBatchSlots = new Slots(1)

@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
 import { afterAll, assert, beforeAll, describe, it } from "vitest"
-import type { JudgedFinding } from "../../src/flow/findings/verdict.ts"
+import type { JudgedFinding } from "../../src/flow/findings/policy.ts"
 import { alterGroup, createTopics, endOffsets, stableOffsets, topicConfigs } from "../kit/admin.ts"
 import { type Bootstrap, load } from "../kit/loader.ts"
 import { type Config, runOnceover, startOnceover } from "../kit/onceover.ts"

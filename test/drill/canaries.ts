@@ -206,7 +206,7 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
   },
   "forgets-findings-in-an-outage": {
     invariant: 13,
-    file: "checks/failover/readiness/verdict.ts",
+    file: "checks/failover/readiness/readinessVerdict.ts",
     find: /\.\.\.findings, \.\.\.kept/,
     replace: "...findings",
     script: "finding-outlives-leader-and-source"

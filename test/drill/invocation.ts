@@ -1,6 +1,6 @@
 /** One run of an onceover command, as its operator sees it: the arguments, the exit code and the output. */
 import type { FindingCode } from "../../src/catalog/catalog.ts"
-import type { JudgedFinding } from "../../src/flow/findings/verdict.ts"
+import type { JudgedFinding } from "../../src/flow/findings/policy.ts"
 import type { Route } from "./setup.ts"
 import { addLines } from "../kit/reports.ts"
 

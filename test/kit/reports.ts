@@ -3,7 +3,7 @@ import { Effect } from "effect"
 import * as check from "../../src/commands/check/check.ts"
 import * as promote from "../../src/commands/promote/promote.ts"
 import * as reverse from "../../src/commands/reverse/reverse.ts"
-import { describeJudged, type JudgedFinding } from "../../src/flow/findings/verdict.ts"
+import { describeJudged, type JudgedFinding } from "../../src/flow/findings/policy.ts"
 
 interface JudgedFlow {
   readonly runFindings?: ReadonlyArray<JudgedFinding>

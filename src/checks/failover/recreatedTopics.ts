@@ -7,7 +7,7 @@ import { isAccepted } from "../../config/acceptedFindings.ts"
 import { aboutTopic, type Finding } from "../../flow/findings/finding.ts"
 import { toKnown } from "../../flow/findings/observed.ts"
 import { listFindings } from "./assess.ts"
-import { identifyFinding } from "./readiness/verdict.ts"
+import { identifyFinding } from "./readiness/readinessVerdict.ts"
 import type { FailoverSnapshot } from "./snapshot.ts"
 
 /** Turns the findings that only recreated topics cause into notes. They count again if the operator accepts the old records. */

@@ -12,7 +12,7 @@ import { makeAdminCommand } from "../../flow/findings/adminCommand.ts"
 import { CONTROL_CONFIGS, controlTopicName } from "../../flow/control/controlLog.ts"
 import { aboutFlow, type Finding, makeFinding } from "../../flow/findings/finding.ts"
 import { toSteps } from "../../flow/findings/remedy.ts"
-import { type JudgedFinding, judgeForRun } from "../../flow/findings/verdict.ts"
+import { type JudgedFinding, judgeForRun } from "../../flow/findings/policy.ts"
 import { type Change, describeChange } from "../../kafka/admin/changes.ts"
 import {
   correctConfigs,

@@ -11,7 +11,7 @@ import { orderReplays } from "../../integrity/replay/orderReplays.ts"
 import { type Facts, type GuardContext, makeFacts } from "./facts.ts"
 import type { Guard, GuardResult, GuardPhase } from "./guard.ts"
 import { makeGuards } from "./guards.ts"
-import { compareSeverity, type JudgedFinding, judgeForRun } from "../../flow/findings/verdict.ts"
+import { compareSeverity, type JudgedFinding, judgeForRun } from "../../flow/findings/policy.ts"
 import { aboutFlow, describeForLog, type Finding, makeFinding } from "../../flow/findings/finding.ts"
 import { isNote, type ProblemOwner } from "../../flow/status/problems.ts"
 

@@ -8,7 +8,7 @@ import { adviseReload } from "../../config/noFile.ts"
 import { isFailoverDisabled } from "../../config/purpose.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
 import { type CommandError, refuse } from "../../flow/commands/sender.ts"
-import type { JudgedFinding } from "../../flow/findings/verdict.ts"
+import type { JudgedFinding } from "../../flow/findings/policy.ts"
 import { ClusterUnusable, isOutage } from "../../flow/errors.ts"
 import {
   planRetirement,

@@ -2,7 +2,7 @@
 import type { GroupClient } from "../../kafka/admin/groupMembers.ts"
 import type { GroupLocation, TopicLocation } from "../../metrics/failoverStatus.ts"
 import type { CommandWords } from "../../flow/findings/commandText.ts"
-import type { JudgedFinding } from "../../flow/findings/verdict.ts"
+import type { JudgedFinding } from "../../flow/findings/policy.ts"
 
 export interface PlannedGroup extends GroupLocation {
   /** The alias of the cluster on which its members belong. */

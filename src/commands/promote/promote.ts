@@ -55,7 +55,7 @@ import { movesAnything } from "../../checks/failover/snapshot.ts"
 import { makeRunner } from "../runner.ts"
 import { keepReads } from "../session/keptReads.ts"
 import { collectFindings, summarizeFailure, summarizePromotion } from "./summary.ts"
-import { listStopping } from "../../flow/findings/verdict.ts"
+import { listStopping } from "../../flow/findings/policy.ts"
 
 /** Flows that are promoted at the same time. */
 const CONCURRENCY = 4

@@ -2,7 +2,7 @@
 import type { GroupKind } from "../../kafka/admin/groupOffsets.ts"
 import type { RecoveryPoint } from "../session/read/recoveryPoints.ts"
 import type { FindingCode } from "../../catalog/catalog.ts"
-import type { JudgedFinding } from "../../flow/findings/verdict.ts"
+import type { JudgedFinding } from "../../flow/findings/policy.ts"
 import type { OffsetRow } from "../offsets.ts"
 import type { Selection } from "../selection.ts"
 import type { VerifiedFlow } from "../verify/report.ts"

@@ -9,10 +9,10 @@ import {
   type ReadinessVerdict,
   readVerdict,
   recallFindings
-} from "../../checks/failover/readiness/verdict.ts"
+} from "../../checks/failover/readiness/readinessVerdict.ts"
 import { formatTime } from "../../util/text.ts"
 import type { Stage } from "./promotion.ts"
-import { readStoredVerdict, type VerdictFinding } from "../../flow/state/verdict.ts"
+import { readStoredVerdict, type VerdictFinding } from "../../flow/state/storedVerdict.ts"
 
 /** The other remedies need the source, or a topic that is still mirrored. */
 const usesKafkaTool = ({ command }: Remedy): boolean => command !== undefined && command[0] !== "onceover"

@@ -28,7 +28,7 @@ import { readDirections } from "../session/read/openings.ts"
 import { readUnshared } from "../session/read/unsharedRecords.ts"
 import { readHistory } from "../../flow/state/topicHistory.ts"
 import { toSteps } from "../../flow/findings/remedy.ts"
-import { listStopping } from "../../flow/findings/verdict.ts"
+import { listStopping } from "../../flow/findings/policy.ts"
 
 // Runs `check` for the direction that will open, so that a missing ACL is found before the other one closes.
 

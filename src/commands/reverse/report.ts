@@ -1,5 +1,5 @@
 /** The request and the result of `onceover reverse`. The result is the JSON document of --json. */
-import type { JudgedFinding } from "../../flow/findings/verdict.ts"
+import type { JudgedFinding } from "../../flow/findings/policy.ts"
 import type { TopicPartition } from "../../kafka/wire/partitionName.ts"
 import type { Selection } from "../selection.ts"
 

@@ -24,16 +24,16 @@ import { CHUNK_RECORDS, isUnprocessed, visitExpected } from "./expected.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
 import type { HashOptions } from "./digest.ts"
 import type { Comparison, RangePair, Reach, ComparedRange, TargetRange } from "./ranges.ts"
-import { NO_READ_TURN, type ReadTurn } from "../../util/keyTable.ts"
+import { NO_READ_SLOT, type ReadSlot } from "../../util/keyTable.ts"
 
-/** What a partition may decompress at once without a turn (smallFetches.ts). Small fetches can hold very many records. */
+/** What a partition may decompress at once without a slot (smallFetches.ts). Small fetches can hold very many records. */
 const SMALL_DECODED_BYTES = 1024 * 1024
 
 /** A position in one partition. */
 class Cursor {
   readonly #range: PartitionRange
   readonly #scratch: Scratch | undefined
-  readonly #turn: ReadTurn
+  readonly #slot: ReadSlot
   readonly #line = new FetchSizeOnTimeout()
   #batches: ReadonlyArray<BatchView> = []
   #index = 0
@@ -44,13 +44,13 @@ class Cursor {
   /** The next offset to fetch. */
   fetched: number
   isIntact = true
-  /** A batch exceeded the limit for reading without a turn. The comparison must take its turn and try again. */
-  needsTurn = false
+  /** A batch exceeded the limit for reading without a slot. The comparison must take its slot and try again. */
+  needsSlot = false
 
   /** Without `scratch`, each batch is decompressed into memory of its own, as `take` needs. */
-  constructor(range: PartitionRange, turn: ReadTurn, scratch?: Scratch) {
+  constructor(range: PartitionRange, slot: ReadSlot, scratch?: Scratch) {
     this.#range = range
-    this.#turn = turn
+    this.#slot = slot
     this.#scratch = scratch
     this.fetched = range.from
   }
@@ -79,14 +79,14 @@ class Cursor {
 
   /** Many cursors are open at once, so a batch above the larger limit is left to the comparison by sums. */
   get #maxBytes(): number {
-    return this.#turn.isTaken() ? LARGE_BATCH_BYTES : SMALL_DECODED_BYTES
+    return this.#slot.isTaken() ? LARGE_BATCH_BYTES : SMALL_DECODED_BYTES
   }
 
   #open(batch: BatchView): RawRecords {
     try {
       return new RawRecords(batch, batch.baseOffset, this.#scratch, this.#maxBytes)
     } catch (error) {
-      this.needsTurn = error instanceof BatchTooLarge && !this.#turn.isTaken()
+      this.needsSlot = error instanceof BatchTooLarge && !this.#slot.isTaken()
       throw error
     }
   }
@@ -329,9 +329,9 @@ export const compareInOrder = Effect.fnUntraced(function*(
     return null
   }
   const isVerbatim = source.isVerbatim === true
-  const turn = comparison.fetchTurn ?? NO_READ_TURN
-  const from = new Cursor({ ...source, to: source.optionalTo }, turn, isVerbatim ? new Scratch() : undefined)
-  const [to, counts] = [new Cursor(target, turn, new Scratch()), { records: 0, required: 0, filtered: 0 }]
+  const slot = comparison.fetchSlot ?? NO_READ_SLOT
+  const from = new Cursor({ ...source, to: source.optionalTo }, slot, isVerbatim ? new Scratch() : undefined)
+  const [to, counts] = [new Cursor(target, slot, new Scratch()), { records: 0, required: 0, filtered: 0 }]
   comparison.onMore(lengthOf([source, target]))
   const last = yield* (isVerbatim ? compareVerbatim : compareTransformed)({
     comparison,
@@ -342,7 +342,7 @@ export const compareInOrder = Effect.fnUntraced(function*(
     counts
   })
   comparison.onMore(-lengthOf([{ ...source, from: from.fetched }, { ...target, from: to.fetched }]))
-  if (from.needsTurn || to.needsTurn) return yield* Effect.andThen(turn.take, compareInOrder(comparison, pair))
+  if (from.needsSlot || to.needsSlot) return yield* Effect.andThen(slot.take, compareInOrder(comparison, pair))
   if (last === undefined) return null
   const onSource = { end: Math.max(source.to, (last?.offset ?? -1) + 1), last }
   return { ...counts, source: onSource, target: { end: target.to, last: to.last } }

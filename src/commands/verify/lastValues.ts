@@ -203,6 +203,6 @@ export const findStaleKeys = Effect.fnUntraced(function*(comparison: Comparison,
     }
     if (rows.length > 0) listed.push(...yield* listKeys(comparison, pair, keys, rows))
   })
-  yield* scanSlices(makeColumns, comparison.maxKeys, checkSlice, comparison.fetchTurn)
+  yield* scanSlices(makeColumns, comparison.maxKeys, checkSlice, comparison.fetchSlot)
   return { count, listed: listed.toSorted((a, b) => (a.sourceOffset ?? -1) - (b.sourceOffset ?? -1)) }
 })

@@ -204,6 +204,6 @@ export const matchPlaced = Effect.fnUntraced(function*(comparison: Comparison, p
     for (const part of placed.target.parts) yield* lookUpPartition(scan, part)
     if (hasMissing(table)) yield* Effect.forEach(placed.sources, (source) => findMissing(scan, source))
   })
-  yield* scanSlices(makeColumns, comparison.maxKeys, scanSlice, comparison.fetchTurn)
+  yield* scanSlices(makeColumns, comparison.maxKeys, scanSlice, comparison.fetchSlot)
   return match
 })

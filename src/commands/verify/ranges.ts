@@ -1,5 +1,5 @@
 /** The offset ranges that `verify` compares, and the context of one flow's comparison. */
-import type { ReadTurn } from "../../util/keyTable.ts"
+import type { ReadSlot } from "../../util/keyTable.ts"
 import type { Effect } from "effect"
 import type { PartitionRange, RangeReadOptions } from "../../kafka/group/fetch/rangeReader.ts"
 import { keptBelow, type Replay } from "../../flow/state/replays.ts"
@@ -236,8 +236,8 @@ export interface Comparison {
   readonly maxCandidates: number
   /** The same for its keys. */
   readonly maxKeys: number
-  /** The partition's turn to send fetches of its own. */
-  readonly fetchTurn?: ReadTurn
+  /** The slot that lets the partition send fetches of its own. */
+  readonly fetchSlot?: ReadSlot
   /** Announces offsets that are about to be read, for the estimate of the progress. */
   readonly onMore: (offsets: number) => void
 }

@@ -21,10 +21,10 @@ import { partitionNameOf } from "../../kafka/wire/partitionName.ts"
 import { NONE } from "../../kafka/wire/protocol/errorCodes.ts"
 import { isRetriable } from "../../kafka/wire/retry.ts"
 import { batchCalls } from "../../util/batchCalls.ts"
-import type { ReadTurn } from "../../util/keyTable.ts"
+import type { ReadSlot } from "../../util/keyTable.ts"
 
 const MIB = 1024 * 1024
-/** A fetch of at most this size only probes a log. Its caller keeps no batch, so it need not wait for a turn. */
+/** A fetch of at most this size only probes a log. Its caller keeps no batch, so it need not wait for a slot. */
 export const SMALL_FETCH_BYTES = 32 * 1024
 /** Each partition's part of any other shared fetch. */
 const SHARED_BYTES = 128 * 1024
@@ -139,37 +139,37 @@ class Link {
   }
 }
 
-const makeFetch = (link: Link, turn: ReadTurn) => {
+const makeFetch = (link: Link, slot: ReadSlot) => {
   let sharedBytes = 0
   const fetch: FetchRetrying = Effect.fnUntraced(function*(options, at, from) {
     const isProbe = options.maxBytes <= SMALL_FETCH_BYTES
-    const shares = isProbe || (!turn.isTaken() && sharedBytes < SMALL_PARTITION_BYTES)
+    const shares = isProbe || (!slot.isTaken() && sharedBytes < SMALL_PARTITION_BYTES)
     const { partition, topic, topicId } = at
     const shared = shares ? yield* link.fetchShared(options, { topic, topicId, partition, from }) : null
     if (!isProbe) sharedBytes += shared?.bytes ?? 0
     if (shared !== null) return shared
-    if (!isProbe) yield* turn.take
+    if (!isProbe) yield* slot.take
     return yield* link.fetchAlone(options, at, from)
   })
   return fetch
 }
 
 interface PartitionFetches extends Record<"source" | "target", FetchRetrying> {
-  readonly turn: ReadTurn
+  readonly slot: ReadSlot
 }
 
-/** Returns the effect that gives one partition's comparison its fetches. If it gets a turn, it keeps that until the scope closes. */
+/** Returns the effect that gives one partition's comparison its fetches. If it gets a slot, it keeps that until the scope closes. */
 export const planFetches = (source: Connection, target: Connection) => {
   const links = { source: new Link(source), target: new Link(target) }
-  const turns = Semaphore.makeUnsafe(LARGE_PARTITIONS)
+  const slots = Semaphore.makeUnsafe(LARGE_PARTITIONS)
   return Effect.gen(function*(): Effect.fn.Return<PartitionFetches, never, Scope.Scope> {
     let isTaken = false
-    yield* Effect.addFinalizer(() => isTaken ? turns.release(1) : Effect.void)
+    yield* Effect.addFinalizer(() => isTaken ? slots.release(1) : Effect.void)
     const takeOnce = Effect.uninterruptibleMask((restore) =>
-      isTaken ? Effect.void : Effect.map(restore(turns.take(1)), () => void (isTaken = true))
+      isTaken ? Effect.void : Effect.map(restore(slots.take(1)), () => void (isTaken = true))
     )
-    // Both sides may need the turn at once.
-    const turn = { isTaken: () => isTaken, take: Semaphore.makeUnsafe(1).withPermit(takeOnce) }
-    return { source: makeFetch(links.source, turn), target: makeFetch(links.target, turn), turn }
+    // Both sides may need the slot at once.
+    const slot = { isTaken: () => isTaken, take: Semaphore.makeUnsafe(1).withPermit(takeOnce) }
+    return { source: makeFetch(links.source, slot), target: makeFetch(links.target, slot), slot }
   })
 }

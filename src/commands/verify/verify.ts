@@ -332,7 +332,7 @@ const comparePartitions = (run: Run, plan: Plan, comparison: Comparison, prefixe
       Effect.flatMap((fetches) => {
         const source = { ...tracked.source, fetch: fetches.source }
         const target = { ...tracked.target, fetch: fetches.target }
-        return restartIfOvertaken(compare, { ...tracked, source, target, fetchTurn: fetches.turn }, group)
+        return restartIfOvertaken(compare, { ...tracked, source, target, fetchSlot: fetches.slot }, group)
       }),
       Effect.scoped,
       Effect.catch((error) => Effect.succeed(failGroup(group, error.message))),

@@ -3,7 +3,7 @@ import { CATALOG, findDefinition } from "../../catalog/catalog.ts"
 import { ACCEPTED_SUBJECTS } from "../../config/acceptedFindings.ts"
 import { adviseReload } from "../../config/noFile.ts"
 import { IF_INTENDED } from "./finding.ts"
-import type { JudgedFinding } from "./verdict.ts"
+import type { JudgedFinding } from "./policy.ts"
 
 /** The code is any string, because a stored finding may come from a later release. */
 type AdvisedFinding = Pick<JudgedFinding, "outcome" | "remedies"> & { readonly code: string }

@@ -254,15 +254,15 @@ export class EqualLane {
     const owner: ProblemOwner = { name: task, shownAs: "task", chooseLevel: NOT_LOGGED }
     const step = makePadder(this.#options, this.#owned, this.#append)
     let loggedAtMs = -Infinity
-    let turn = 0
+    let round = 0
     return Effect.forever(Effect.gen({ self: this }, function*() {
       const changed = this.#needsPadding.next
       const all = this.#owned.filter(needsPadding)
       const reasons = all.flatMap((at) => at.log === null ? [] : [describePadding(at, at.log)])
       state.problems.report(owner, reasons.map((message) => ({ message })))
       if (all.length === 0) return yield* changed
-      // In turns, so that partitions that fail do not hold up the others.
-      const first = turn++ % Math.ceil(all.length / PARTITIONS_PER_STEP) * PARTITIONS_PER_STEP
+      // Round-robin, so that partitions that fail do not hold up the others.
+      const first = round++ % Math.ceil(all.length / PARTITIONS_PER_STEP) * PARTITIONS_PER_STEP
       const partitions = all.slice(first, first + PARTITIONS_PER_STEP)
       const now = yield* nowMs
       if (now - loggedAtMs >= LOG_PADDING_MS) {

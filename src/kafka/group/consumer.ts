@@ -316,7 +316,7 @@ const makeShared = (
   arrived: new Signal(),
   failure: Deferred.makeUnsafe(),
   generations: 0,
-  turns: 0,
+  lastFetchOrder: 0,
   nextPollMs: 0
 })
 

@@ -82,7 +82,7 @@ export interface GroupConsumerState {
   readonly arrived: Signal
   readonly failure: Deferred.Deferred<never, MembershipError | WireError>
   generations: number
-  turns: number
+  lastFetchOrder: number
   /** When the next poll is expected, on the `nowMs` clock. @see GroupConsumer.nextPollIn */
   nextPollMs: number
 }

@@ -56,7 +56,7 @@ export interface ConsumedPartition extends TopicPartition {
   notBefore: number
   failures: number
   /** Fetch order within its broker, lowest first. A partition that returned data moves to the back. */
-  turn: number
+  fetchOrder: number
 }
 
 export const newPartition = (at: TopicPartition, generation: number): ConsumedPartition => ({
@@ -86,7 +86,7 @@ export const newPartition = (at: TopicPartition, generation: number): ConsumedPa
   waiting: null,
   notBefore: 0,
   failures: 0,
-  turn: 0
+  fetchOrder: 0
 })
 
 /** Changes the stage and invalidates in-flight requests. */

@@ -9,7 +9,7 @@ import { type CopyUnit, type Output, toOutputOffsets } from "./copyUnit.ts"
 import { choosePartition, findPartitionCount, type KeyPlacement } from "./placement.ts"
 import type { BatchGroup } from "./planBatches.ts"
 import { BatchTooLarge, LARGE_BATCH_BYTES } from "../../kafka/wire/batch/compression.ts"
-import { largeBatchTurns, reencodingTurns } from "../../util/memoryBudget.ts"
+import { largeBatchSlots, reencodingSlots } from "../../util/memoryBudget.ts"
 import { pinHiddenClass } from "../../util/pinHiddenClass.ts"
 
 /** Adds offsets to ascending ranges. */
@@ -166,39 +166,39 @@ export const sizeOf = ({ batches }: DecodedGroup): number => {
   return size
 }
 
-/** Opens the batches of one group for re-encoding. Its creator passes it one of the `reencodingTurns`. */
+/** Opens the batches of one group for re-encoding. Its creator passes it one of the `reencodingSlots`. */
 export class BatchDecoder {
   readonly scratch = takeScratch()
-  #hasTurn = false
+  #hasLargeSlot = false
 
-  /** True once it has exchanged its turn for the one at large batches. */
-  get hasTurn(): boolean {
-    return this.#hasTurn
+  /** True once it has exchanged its slot for the one for large batches. */
+  get hasLargeSlot(): boolean {
+    return this.#hasLargeSlot
   }
 
   /** Returns null if the batch needs `openLarge`. */
   open({ baseOffset, view }: DeliveredBatch): RawRecords | null {
     try {
-      return new RawRecords(view, baseOffset, this.scratch, this.hasTurn ? undefined : LARGE_BATCH_BYTES)
+      return new RawRecords(view, baseOffset, this.scratch, this.hasLargeSlot ? undefined : LARGE_BATCH_BYTES)
     } catch (error) {
-      if (this.hasTurn || !(error instanceof BatchTooLarge)) throw error
+      if (this.hasLargeSlot || !(error instanceof BatchTooLarge)) throw error
       return null
     }
   }
 
-  /** Waits for the turn, and keeps it until `close`. */
+  /** Waits for the slot for large batches, and keeps it until `close`. */
   async openLarge({ baseOffset, view }: DeliveredBatch): Promise<RawRecords> {
     this.scratch.done()
-    this.#hasTurn = true
-    reencodingTurns.end()
-    await largeBatchTurns.take()
+    this.#hasLargeSlot = true
+    reencodingSlots.release()
+    await largeBatchSlots.take()
     return new RawRecords(view, baseOffset, this.scratch)
   }
 
-  /** The turn lasts until the output is `compressed`. */
+  /** The slot is held until the output is `compressed`. */
   close(compressed: Promise<unknown>): void {
     releaseScratch(this.scratch)
-    void compressed.then((this.#hasTurn ? largeBatchTurns : reencodingTurns).end)
+    void compressed.then((this.#hasLargeSlot ? largeBatchSlots : reencodingSlots).release)
   }
 }
 pinHiddenClass(new BatchDecoder())

@@ -2,7 +2,7 @@
 import { ProtocolError } from "../../kafka/wire/protocol/bytes.ts"
 import { RawRecords } from "../../kafka/wire/batch/rawRecords.ts"
 import type { Scratch } from "../../kafka/wire/batch/scratch.ts"
-import { reencodingTurns } from "../../util/memoryBudget.ts"
+import { reencodingSlots } from "../../util/memoryBudget.ts"
 import { type OffsetRange, rangeSet } from "../../util/offsetRanges.ts"
 import {
   BatchDecoder,
@@ -237,7 +237,7 @@ const reencodeWith = async (
     units.push(unit)
     // The caller sees a rejected promise when it awaits `units`. Until then Node must not report it as unhandled.
     unit.catch(() => {})
-    await units.at(decoder.hasTurn ? -1 : -MAX_COMPRESSING)
+    await units.at(decoder.hasLargeSlot ? -1 : -MAX_COMPRESSING)
   }
   const builder: UnitBuilder = { decoded: createDecoded(delivery.partition, rules.placement), finish }
   const cursor = new Cursor(rangeSet(delivery.ranges))
@@ -270,8 +270,8 @@ const reencodeWith = async (
         relabel
       )
     }
-    const turn = yieldIfDue(count * part.view.sizeInBytes)
-    if (turn !== undefined) await turn
+    const pause = yieldIfDue(count * part.view.sizeInBytes)
+    if (pause !== undefined) await pause
     if (builder.decoded.stoppedAt !== null) break
   }
   const { stoppedAt } = builder.decoded
@@ -292,8 +292,8 @@ export const reencodeGroup = async (
   failures: Array<CopyFailure>,
   units: Array<CopyUnit | Promise<CopyUnit>>
 ): Promise<number | null> => {
-  const turn = reencodingTurns.take()
-  if (turn !== undefined) await turn
+  const slot = reencodingSlots.take()
+  if (slot !== undefined) await slot
   const decoder = new BatchDecoder()
   const before = units.length
   try {

@@ -1,5 +1,5 @@
 /** Yields the event loop during decoding, so that connections, heartbeats and the previous transaction make progress. */
-import { setImmediate as nextTurn } from "node:timers/promises"
+import { setImmediate as nextIteration } from "node:timers/promises"
 
 /** The stored bytes to decode between yields, which take a few milliseconds. */
 const YIELD_BYTES = 256 * 1024
@@ -11,5 +11,5 @@ export const yieldIfDue = (bytes: number): Promise<void> | undefined => {
   bytesSinceYield += bytes
   if (bytesSinceYield < YIELD_BYTES) return undefined
   bytesSinceYield = 0
-  return nextTurn()
+  return nextIteration()
 }

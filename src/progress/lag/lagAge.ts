@@ -136,9 +136,11 @@ export class LagAges {
     function*(this: LagAges, undated: ReadonlyArray<readonly [PartitionState, Backlog]>, now: number) {
       const topicIds = new Map(this.#source.topics().map(({ source, sourceId }) => [source, sourceId]))
       // Ordering by partition dates every topic before the second partition of any.
-      const turn = undated.toSorted(([a, x], [b, y]) => x.fetchedAtMs - y.fetchedAtMs || a.partition - b.partition)
+      const longestWaiting = undated.toSorted(([a, x], [b, y]) =>
+        x.fetchedAtMs - y.fetchedAtMs || a.partition - b.partition
+      )
       let bytes = 0
-      for (const [at, backlog] of turn.slice(0, MAX_FETCHES)) {
+      for (const [at, backlog] of longestWaiting.slice(0, MAX_FETCHES)) {
         const topicId = topicIds.get(at.topic)
         if (topicId === undefined || bytes >= MAX_FETCHED_BYTES) continue
         backlog.fetchedAtMs = now

@@ -17,7 +17,7 @@ import {
 } from "../../flow/findings/grouping.ts"
 import { listFirst } from "../../util/text.ts"
 import { inOrder, layOutRemedies, toAdviceStatus } from "../../flow/findings/remedy.ts"
-import { describeJudged } from "../../flow/findings/verdict.ts"
+import { describeJudged } from "../../flow/findings/policy.ts"
 import { type Cause, dateCause, diagnose } from "./causes.ts"
 import { attributeToDenials } from "./deniedTopics.ts"
 import {

@@ -46,12 +46,12 @@ export class PartitionRotation {
   #silent = new Set<string>()
   #responses = 0
   readonly #lagging = new LaggingPartitions()
-  #isInTurns = false
+  #isRotating = false
   #idleUntilMs = 0
 
   /** True if the last fetch omitted partitions, which may have records. */
   get isRotating(): boolean {
-    return this.#isInTurns
+    return this.#isRotating
   }
 
   /** The partitions for the next fetch. `nowMs` is monotonic. */
@@ -95,14 +95,14 @@ export class PartitionRotation {
     this.#lagging.onResponse(ready, requested.partitions, returned, maxBytes)
     // The subset's size, including lagging partitions that were omitted from it.
     const size = Math.min(this.#size, ready.size)
-    this.#isInTurns = size < ready.size
+    this.#isRotating = size < ready.size
     const full = isFull(returned, maxBytes)
-    this.#idleUntilMs = full || this.#isInTurns ? 0 : nowMs + Math.min(MAX_IDLE_MS, size * IDLE_MS_PER_PARTITION)
+    this.#idleUntilMs = full || this.#isRotating ? 0 : nowMs + Math.min(MAX_IDLE_MS, size * IDLE_MS_PER_PARTITION)
     if (first !== undefined) {
       const largest = others.reduce((a, b) => b.batchBytes > a.batchBytes ? b : a, first)
       if (largest.batchBytes > maxBytes / size) {
         this.#size = Math.max(1, Math.floor(maxBytes / largest.batchBytes))
-        this.#isInTurns = this.#size < ready.size
+        this.#isRotating = this.#size < ready.size
         this.#idleUntilMs = 0
         // Continue from the partition with the largest batch, or after it if it has just had its turn.
         this.#from = [...ready.keys()].indexOf(largest.key) + (requested.isPartial ? 1 : 0)

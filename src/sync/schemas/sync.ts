@@ -41,7 +41,7 @@ const makeWatcher = (source: Registry, catalog: SubjectCatalog) => {
   /** The last difference that each subject showed, so that a wrong listing causes only one read. */
   const differences = new Map<string, string>()
   let canList = true
-  let turn = 0
+  let round = 0
   let maxId: number | null = null
 
   const pollGroup = Effect.fnUntraced(function*({ count, prefix, subjects }: SubjectGroup) {
@@ -71,9 +71,9 @@ const makeWatcher = (source: Registry, catalog: SubjectCatalog) => {
   /** A failed poll finds nothing: one unreadable subject must not stop the others, and each is also read in turn. */
   return Effect.fnUntraced(function*(subjects: ReadonlyArray<string>, all: ReadonlyArray<string>) {
     // A listing that has failed is tried again now and then.
-    canList ||= turn % 100 === 0
+    canList ||= round % 100 === 0
     const groups = canList ? groupByPrefix(subjects, all) : subjects.flatMap((one) => groupByPrefix([one], all))
-    const start = turn++ % Math.ceil(groups.length / GROUPS_PER_POLL) * GROUPS_PER_POLL
+    const start = round++ % Math.ceil(groups.length / GROUPS_PER_POLL) * GROUPS_PER_POLL
     const polls: Array<RegistryCall<ReadonlyArray<string>>> = groups.slice(start, start + GROUPS_PER_POLL).map(
       pollGroup
     )
@@ -126,7 +126,7 @@ export class SchemaSync {
   readonly #readAliases: ReturnType<typeof makeAliasReader>
   readonly #configs: ReturnType<typeof makeConfigCopier>
   readonly #gapMs: number
-  #turn = 0
+  #round = 0
   #slowAtMs = -Infinity
   #defaults: DefaultConfigs | null = null
   #aliases: ReadonlyArray<SubjectAlias> = []
@@ -211,8 +211,8 @@ export class SchemaSync {
       this.#hasRecovered = false
       // An idle pass rereads one subject, for changes that its latest version does not show. One that was rejected has priority.
       const failed = routes.filter(({ subject }) => this.#stateOf(subject).failure)
-      const waiting = failed.length > 0 && this.#turn % 2 === 0 ? failed : routes
-      const next = waiting[Math.floor(this.#turn++ / (failed.length > 0 ? 2 : 1)) % waiting.length]
+      const waiting = failed.length > 0 && this.#round % 2 === 0 ? failed : routes
+      const next = waiting[Math.floor(this.#round++ / (failed.length > 0 ? 2 : 1)) % waiting.length]
       const isIdle = work.length === 0
       if (next !== undefined && isIdle) work.push(next)
       const spreadIfIdle = <A, E>(call: Effect.Effect<A, E>) => isIdle ? this.#spread(call) : call

@@ -78,8 +78,8 @@ const inspect = async (delivery: Delivery, rewriter: IdRewriter): Promise<void> 
     const records = new RawRecords(batch.view, batch.baseOffset, scratch)
     while (records.next()) if (contains(acquired, records.offset)) rewriter.inspectEncoded(records.bytes, records.keyAt)
     scratch.done()
-    const turn = yieldIfDue(batch.view.sizeInBytes)
-    if (turn !== undefined) await turn
+    const pause = yieldIfDue(batch.view.sizeInBytes)
+    if (pause !== undefined) await pause
   }
 }
 

@@ -287,10 +287,10 @@ const alternateProducers = (lanes: readonly [LaneProducer, LaneProducer]): Bindi
     start: Effect.forEach(lanes, (lane) => lane.exclusively(Effect.suspend(() => lane.start)), { discard: true }),
     triage: (ranges) => last.triage(ranges),
     begin: Effect.gen(function*() {
-      const [turn, other] = last === first ? [second, first] : [first, second]
+      const [next, other] = last === first ? [second, first] : [first, second]
       // If the other producer's last outcome is unknown, use it now, so that it recovers before any new transaction begins
       // (R9).
-      const now = (yield* other.needsRecovery) ? other : turn
+      const now = (yield* other.needsRecovery) ? other : next
       last = now
       return yield* now.exclusively(now.begin)
     })

@@ -2,7 +2,7 @@
 import { Effect } from "effect"
 import { ACCESS_FINDINGS } from "../../../src/catalog/codes/access.ts"
 import type { Finding } from "../../../src/flow/findings/finding.ts"
-import type { JudgedFinding } from "../../../src/flow/findings/verdict.ts"
+import type { JudgedFinding } from "../../../src/flow/findings/policy.ts"
 import { expect, readFlows } from "../healthy/monitor.ts"
 import { listFindings, startCommand } from "../healthy/operator.ts"
 import type { HealthySite } from "../healthy/site.ts"

@@ -1,6 +1,6 @@
 /** An operator who has to get a command through, and does what its findings say. */
 import { Effect } from "effect"
-import type { JudgedFinding } from "../../../src/flow/findings/verdict.ts"
+import type { JudgedFinding } from "../../../src/flow/findings/policy.ts"
 import { GROUP_RESOURCE } from "../client.ts"
 import type { Invocation } from "../invocation.ts"
 import { runCommand } from "../operator.ts"

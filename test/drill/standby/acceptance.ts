@@ -1,5 +1,5 @@
 /** `failover.accept`: an entry's finding stops nothing, and no other finding is accepted. memory.ts checks that it stays visible. */
-import type { JudgedFinding } from "../../../src/flow/findings/verdict.ts"
+import type { JudgedFinding } from "../../../src/flow/findings/policy.ts"
 import type { World } from "../world.ts"
 import { LOCAL_USER } from "./users.ts"
 

@@ -5,7 +5,7 @@
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
 import { afterAll, assert, beforeAll, it } from "vitest"
-import type { JudgedFinding } from "../../../src/flow/findings/verdict.ts"
+import type { JudgedFinding } from "../../../src/flow/findings/policy.ts"
 import {
   alterTopic,
   createTopic,

@@ -12,7 +12,7 @@ import {
 import { renderFindings } from "../../../src/cli/findingLines.ts"
 import { indent } from "../../../src/cli/table.ts"
 import { aboutFlow, aboutTopic, makeFinding } from "../../../src/flow/findings/finding.ts"
-import { judgeFindings } from "../../../src/flow/findings/verdict.ts"
+import { judgeFindings } from "../../../src/flow/findings/policy.ts"
 
 const numbers = Array.from({ length: 150 }, (_, n) => 149 - n)
 

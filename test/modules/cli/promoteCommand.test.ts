@@ -6,7 +6,7 @@ import type { PromotedFlow, PromoteReport } from "../../../src/commands/promote/
 import { summarizeFailure } from "../../../src/commands/promote/summary.ts"
 import type { RecoveryPoint } from "../../../src/commands/session/read/recoveryPoints.ts"
 import { aboutFlow, type Finding, makeFinding } from "../../../src/flow/findings/finding.ts"
-import { judgeFindings } from "../../../src/flow/findings/verdict.ts"
+import { judgeFindings } from "../../../src/flow/findings/policy.ts"
 
 const FLOW = { name: "flow", source: "east", target: "west" }
 

@@ -2,7 +2,7 @@
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { aboutFlow, aboutGroup, aboutPrincipal, makeFinding } from "../../../src/flow/findings/finding.ts"
-import { judgeFindings } from "../../../src/flow/findings/verdict.ts"
+import { judgeFindings } from "../../../src/flow/findings/policy.ts"
 import { load, minimal } from "../../kit/configFile.ts"
 
 const loadEntries = (entries: unknown) =>

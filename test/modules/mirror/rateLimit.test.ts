@@ -6,7 +6,7 @@ import { runLane } from "../../../src/mirror/lane.ts"
 import { RateLimit } from "../../../src/mirror/rateLimit.ts"
 import { TransactionBudget } from "../../../src/mirror/transactionBudget.ts"
 import { type Delivery, type Source } from "../../../src/mirror/sources/delivery.ts"
-import { TopicTurns, withTurns } from "../../../src/mirror/topicTurns.ts"
+import { FairScheduler, withFairQueuing } from "../../../src/mirror/fairQueuing.ts"
 import { splitBatches } from "../../../src/kafka/wire/batch/recordBatch.ts"
 import { encodeBatch } from "../../../src/kafka/wire/batch/records.ts"
 import { Quotas } from "../../../src/kafka/wire/client/throttle.ts"
@@ -70,7 +70,7 @@ const makeSource = (
 const run = Effect.fnUntraced(
   function*(topics: ReadonlyArray<Topic>, lanes: number, batchRecords: number, isImplicit = false) {
     const rateLimit = new RateLimit(RATE, lanes, () => undefined)
-    const turns = new TopicTurns(rateLimit)
+    const scheduler = new FairScheduler(rateLimit)
     const clock = yield* Effect.clockWith(Effect.succeed)
     const target = { name: "west", quotas: new Quotas() }
     const budget = new TransactionBudget({ target, lanes, transactionTimeoutMs: 15_000, clock, rateLimit })
@@ -80,7 +80,7 @@ const run = Effect.fnUntraced(
       const count = (topic: string) => topics.find(({ name }) => name === topic)?.partitions ?? 0
       yield* Effect.forkScoped(runLane({
         ...parts,
-        source: yield* withTurns(
+        source: yield* withFairQueuing(
           makeSource(
             parts.source,
             topics.filter(({ lane = n }) => lane === n),
@@ -88,7 +88,7 @@ const run = Effect.fnUntraced(
             isImplicit
           ),
           {
-            turns,
+            scheduler,
             budget,
             maxBytes: Infinity,
             topicCount: () => topics.length,
@@ -134,10 +134,10 @@ describe("a lane that waits for the limit", () => {
       let fetched = 0
       const pollWithin = (ms: number) =>
         Effect.tap(base.pollWithin!(ms), (polled) => Effect.sync(() => fetched += 10_000 * polled.length))
-      const source = yield* withTurns(
+      const source = yield* withFairQueuing(
         { ...base, poll: pollWithin(0), pollWithin },
         {
-          turns: new TopicTurns(limit),
+          scheduler: new FairScheduler(limit),
           budget: { limit: () => ({ bytes: limit.transactionBytes, splitsBatches: true }) },
           maxBytes,
           topicCount: () => 2,

@@ -58,14 +58,14 @@ it("has one large table at a time, and reads the others' keys at most once more"
   assert.lengthOf(await Effect.runPromise(scanAll), 1)
 })
 
-it("takes the turn for its reads before that for a large table, so that neither holder waits for the other", () => {
+it("takes the slot for its reads before that for a large table, so that neither holder waits for the other", () => {
   const events: Array<string> = []
-  const readTurn = { isTaken: () => events.includes("turn"), take: Effect.sync(() => void events.push("turn")) }
+  const readSlot = { isTaken: () => events.includes("slot"), take: Effect.sync(() => void events.push("slot")) }
   const scan = (table: KeyTable<"key" | "count">) =>
     Effect.sync(() => {
       for (const digest of many) table.add(digest)
       events.push("scan")
     })
-  Effect.runSync(scanSlices(makeColumns, Infinity, scan, readTurn))
-  assert.deepStrictEqual(events, ["scan", "turn", "scan"])
+  Effect.runSync(scanSlices(makeColumns, Infinity, scan, readSlot))
+  assert.deepStrictEqual(events, ["scan", "slot", "scan"])
 })

@@ -1,5 +1,5 @@
 import { assert, describe, it } from "vitest"
-import { BUDGET_BYTES, MemoryBudget, Turns } from "../../../src/util/memoryBudget.ts"
+import { BUDGET_BYTES, MemoryBudget, Slots } from "../../../src/util/memoryBudget.ts"
 
 const FULL_FETCH = BUDGET_BYTES / 80
 
@@ -37,16 +37,16 @@ describe("the memory budget", () => {
   })
 })
 
-it("turns begin at once up to their number, and then in order", async () => {
-  const turns = new Turns(2)
-  assert.deepStrictEqual([turns.take(), turns.take()], [undefined, undefined])
+it("slots are taken at once up to their number, and then in order", async () => {
+  const slots = new Slots(2)
+  assert.deepStrictEqual([slots.take(), slots.take()], [undefined, undefined])
   const begun: Array<number> = []
-  const [third, fourth] = [3, 4].map((n) => turns.take()?.then(() => begun.push(n)))
-  turns.end()
+  const [third, fourth] = [3, 4].map((n) => slots.take()?.then(() => begun.push(n)))
+  slots.release()
   await third
   assert.deepStrictEqual(begun, [3])
-  turns.end()
+  slots.release()
   await fourth
-  turns.end()
-  assert.isUndefined(turns.take())
+  slots.release()
+  assert.isUndefined(slots.take())
 })

@@ -4,8 +4,8 @@
  */
 import { findDefinition } from "../../../catalog/catalog.ts"
 import type { FlowState } from "../../../flow/status/flowState.ts"
-import { identifyFinding } from "./verdict.ts"
-import type { VerdictFinding } from "../../../flow/state/verdict.ts"
+import { identifyFinding } from "./readinessVerdict.ts"
+import type { VerdictFinding } from "../../../flow/state/storedVerdict.ts"
 
 /** When the source last reported an offset. Null unless it has stopped for all partitions that are not promoted. */
 export const findOutageStart = (state: FlowState, wallMs: number): number | null => {

@@ -27,16 +27,16 @@ import {
   applyCheck,
   type CheckResult,
   identifyFinding,
-  DeletionDigest,
   type ReadinessVerdict,
   readVerdict,
   recallFindings,
   toFailoverStatus
-} from "./verdict.ts"
+} from "./readinessVerdict.ts"
+import { DeletionDigest } from "./deletionDigest.ts"
 import { HEARTBEAT_INTERVAL_MS, VerdictWriter } from "./verdictWriter.ts"
 import { findOutageStart, OutageSymptoms } from "./outageSymptoms.ts"
 import { TOPIC_REFRESH } from "../../../topics/flowTopics.ts"
-import { readStoredVerdict } from "../../../flow/state/verdict.ts"
+import { readStoredVerdict } from "../../../flow/state/storedVerdict.ts"
 import { rest } from "../../../util/pace.ts"
 import { readIdentities } from "../../../flow/state/identities.ts"
 

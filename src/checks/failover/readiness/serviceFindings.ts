@@ -28,12 +28,12 @@ import {
   EXCLUDE_SECOND_INSTANCE,
   makeRewindCommand
 } from "../offsetFindings.ts"
-import { identifyFinding, type ReadinessVerdict } from "./verdict.ts"
+import { identifyFinding, type ReadinessVerdict } from "./readinessVerdict.ts"
 import { LAG_POLL } from "../../../progress/lag/lagWatch.ts"
 import { BLOCKED_TOPICS, TOPIC_REFRESH } from "../../../topics/flowTopics.ts"
 import { isHeartbeatTopic } from "../../../topics/naming.ts"
 import { nameSubject, NOT_LOGGED, type ProblemOwner } from "../../../flow/status/problems.ts"
-import type { VerdictFinding } from "../../../flow/state/verdict.ts"
+import type { VerdictFinding } from "../../../flow/state/storedVerdict.ts"
 
 /** A process that has members in the flow's group. */
 export interface ReadingProcess {

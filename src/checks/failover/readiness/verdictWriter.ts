@@ -13,8 +13,13 @@ import type { ControlLog } from "../../../flow/control/controlLog.ts"
 import type { ControlRecord } from "../../../flow/control/recordKind.ts"
 import type { ClientLocations } from "../locations.ts"
 import { aboutFlow } from "../../../flow/findings/finding.ts"
-import { identifyFinding, type ReadinessVerdict, readVerdict } from "./verdict.ts"
-import { planLeaderHeartbeat, planLocations, planVerdict, type VerdictFinding } from "../../../flow/state/verdict.ts"
+import { identifyFinding, type ReadinessVerdict, readVerdict } from "./readinessVerdict.ts"
+import {
+  planLeaderHeartbeat,
+  planLocations,
+  planVerdict,
+  type VerdictFinding
+} from "../../../flow/state/storedVerdict.ts"
 
 export const HEARTBEAT_INTERVAL_MS = 20_000
 const MAX_FINDINGS_CHARACTERS = 100_000

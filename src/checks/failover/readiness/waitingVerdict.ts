@@ -10,8 +10,8 @@ import { aboutFlow, type Finding, makeFinding } from "../../../flow/findings/fin
 import type { ClientLocations } from "../locations.ts"
 import { judgeForFlow } from "../readiness.ts"
 import { reportUnprotected, reportUnusableControlTopic } from "./serviceFindings.ts"
-import { type ReadinessVerdict, readVerdict, recallFindings } from "./verdict.ts"
-import { readStoredVerdict } from "../../../flow/state/verdict.ts"
+import { type ReadinessVerdict, readVerdict, recallFindings } from "./readinessVerdict.ts"
+import { readStoredVerdict } from "../../../flow/state/storedVerdict.ts"
 import { readKnownEnds } from "../../../flow/state/knownEnds.ts"
 
 export interface WaitingView {

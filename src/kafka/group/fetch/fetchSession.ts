@@ -151,7 +151,7 @@ export class FetchSession {
 
   #toTopics(changed: ReadonlyArray<SessionEntry>): Request["topics"] {
     const topics = new Topics<Request["topics"][number]["partitions"][number]>()
-    for (const entry of changed.toSorted((a, b) => a.requested.state.turn - b.requested.state.turn)) {
+    for (const entry of changed.toSorted((a, b) => a.requested.state.fetchOrder - b.requested.state.fetchOrder)) {
       const { leaderEpoch: currentLeaderEpoch, partition, position: fetchOffset } = entry
       const partitionMaxBytes = Math.min(this.#partitionMaxBytes, entry.fetchBytes)
       topics.add(entry, { partition, currentLeaderEpoch, fetchOffset, partitionMaxBytes })

@@ -121,7 +121,7 @@ const enqueueRecords = (
   const leaderEpoch = visible.leaderEpoch >= 0 ? visible.leaderEpoch : state.positionEpoch
   state.position = visible.next
   state.positionEpoch = leaderEpoch
-  state.turn = ++shared.turns
+  state.fetchOrder = ++shared.lastFetchOrder
   lease?.retain()
   enqueue(shared, state, {
     leases: lease === null ? [] : [lease],

@@ -88,7 +88,7 @@ function* decodeChunks(
 }
 
 /** Memory is the process's, so all readers share this. */
-const largeBatchTurn = Semaphore.makeUnsafe(1)
+const largeBatchSlot = Semaphore.makeUnsafe(1)
 
 /** Returns false once `onRecords` has. */
 const visitBatches: (
@@ -104,7 +104,7 @@ const visitBatches: (
     if (done === true) return true
     const wanted = Array.isArray(value)
       ? onRecords(value)
-      : yield* largeBatchTurn.withPermit(visitBatches([value], range, onRecords, memory))
+      : yield* largeBatchSlot.withPermit(visitBatches([value], range, onRecords, memory))
     if (!(wanted instanceof Promise ? yield* Effect.promise(() => wanted) : wanted)) return false
     yield* yieldAfterSlice
   }

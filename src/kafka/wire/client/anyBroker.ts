@@ -52,7 +52,7 @@ export const acquireAny = Effect.fnUntraced(function*(
   const leastLoaded = open.filter((ready) => ready !== null).sort((a, b) => a.link.inflight - b.link.inflight)[0]
   if (leastLoaded !== undefined) return leastLoaded
   const errors: Array<WireError> = []
-  const tryInTurn = ([address, ...others]: ReadonlyArray<HostPort>): Effect.Effect<PooledConnection, void> => {
+  const tryInOrder = ([address, ...others]: ReadonlyArray<HostPort>): Effect.Effect<PooledConnection, void> => {
     if (address === undefined) return Effect.fail(undefined)
     const ready = pool.open(address, purpose)
     const attempt = ready === null
@@ -61,9 +61,9 @@ export const acquireAny = Effect.fnUntraced(function*(
     const failed = Deferred.makeUnsafe<void>()
     return Effect.race(
       Effect.tapError(attempt, (error) => (errors.push(error), Deferred.succeed(failed, undefined))),
-      Effect.flatMap(Effect.timeoutOption(Deferred.await(failed), HEAD_START_MS), () => tryInTurn(others))
+      Effect.flatMap(Effect.timeoutOption(Deferred.await(failed), HEAD_START_MS), () => tryInOrder(others))
     )
   }
   const candidates = yield* listCandidates(pool, known, config, purpose)
-  return yield* Effect.catch(tryInTurn(candidates), () => Effect.fail(allFailed(errors)))
+  return yield* Effect.catch(tryInOrder(candidates), () => Effect.fail(allFailed(errors)))
 })

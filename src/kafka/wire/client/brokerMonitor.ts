@@ -82,11 +82,11 @@ export const monitorBrokers = Effect.fnUntraced(function*(client: ClientState) {
 
 /** A stale leader returns no error, only no new records. So the brokers take turns to list the cluster's brokers. */
 export const watchBrokerList = Effect.fnUntraced(function*(client: ClientState): Effect.fn.Return<never> {
-  for (let turn = 0;; turn++) {
+  for (let round = 0;; round++) {
     yield* rest(BROKER_LIST_INTERVAL_MS)
     const { cache: { brokers }, health } = client
     const nodes = chooseCompared(client, brokers.values()).filter((node) => !health.isSuspect(showHostPort(node)))
-    const node = nodes[turn % nodes.length]
+    const node = nodes[round % nodes.length]
     if (brokers.size > 1 && node !== undefined) yield* Effect.ignore(fetchBrokersFrom(client, node.id))
   }
 })

@@ -6,7 +6,7 @@ import { WHOLE_FLOW } from "../../../../src/checks/failover/scope.ts"
 import { applyScope } from "../../../../src/checks/failover/snapshot.ts"
 import { findUnequalOffsets } from "../../../../src/checks/failover/topicFindings.ts"
 import { aboutGroup, makeFinding } from "../../../../src/flow/findings/finding.ts"
-import { judgeFindings } from "../../../../src/flow/findings/verdict.ts"
+import { judgeFindings } from "../../../../src/flow/findings/policy.ts"
 import { summarize } from "./snapshots.ts"
 
 const flow = { name: "flow", source: "east", target: "west", offsets: { map: true, syncGroups: true } }

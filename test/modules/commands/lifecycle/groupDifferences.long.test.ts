@@ -2,7 +2,7 @@
 import { inVirtualTime } from "../../../kit/virtualTime.ts"
 import { assert, describe, it } from "vitest"
 import { Effect } from "effect"
-import { DELETION_NOTE_MS } from "../../../../src/checks/failover/readiness/verdict.ts"
+import { DELETION_NOTE_MS } from "../../../../src/checks/failover/readiness/deletionDigest.ts"
 import { alterGroupOffsets } from "../../../../src/kafka/admin/groups.ts"
 import { describeConfigs } from "../../../../src/kafka/wire/messages/describeConfigs.ts"
 import { GROUP_AUTHORIZATION_FAILED } from "../../../../src/kafka/wire/protocol/errorCodes.ts"

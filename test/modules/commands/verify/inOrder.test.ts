@@ -121,7 +121,7 @@ it.live("the comparison side by side reports what the comparison of hashes repor
     assert.isAbove(Math.min(seen.bytes, seen.transformed, seen.different), 30)
   }))
 
-it.live("a partition decompresses a large batch only once it has its turn, however small the fetch was", () =>
+it.live("a partition decompresses a large batch only once it has its slot, however small the fetch was", () =>
   Effect.gen(function*() {
     const east = yield* makeEmbedded()
     const cluster = yield* east.cluster("verify")
@@ -131,12 +131,12 @@ it.live("a partition decompresses a large batch only once it has its turn, howev
       east.append(topic, 0, Array.from({ length: 100 }, () => ({ value: "x".repeat(valueBytes) })), "zstd")
       const log = { topic, topicId, partition: 0, from: 0, to: 100, hashing: { timestamps: true } }
       const source = { ...log, optionalTo: 100, unprocessed: [], targetTopic: topic, chain, targetClusterId: null }
-      let hasTurn = false
-      const fetchTurn = { isTaken: () => hasTurn, take: Effect.sync(() => void (hasTurn = true)) }
-      const comparison = { source: reading, target: reading, fetchTurn, onMore: () => {} }
+      let hasSlot = false
+      const fetchSlot = { isTaken: () => hasSlot, take: Effect.sync(() => void (hasSlot = true)) }
+      const comparison = { source: reading, target: reading, fetchSlot, onMore: () => {} }
       const equal = yield* compareInOrder(comparison, { sources: [source], target: log, otherWriters: null })
-      return { records: equal?.records, hasTurn }
+      return { records: equal?.records, hasSlot }
     })
-    assert.deepStrictEqual(yield* compare("small", 100), { records: 100, hasTurn: false })
-    assert.deepStrictEqual(yield* compare("large", 50_000), { records: 100, hasTurn: true })
+    assert.deepStrictEqual(yield* compare("small", 100), { records: 100, hasSlot: false })
+    assert.deepStrictEqual(yield* compare("large", 50_000), { records: 100, hasSlot: true })
   }))

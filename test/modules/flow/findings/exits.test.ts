@@ -2,11 +2,11 @@ import { assert, it } from "vitest"
 import { CATALOG, FINDING_CODES } from "../../../../src/catalog/catalog.ts"
 import { ACCEPTED_SUBJECTS, whyNotAcceptable } from "../../../../src/config/acceptedFindings.ts"
 import { judgeForFlow, judgeForPromote } from "../../../../src/checks/failover/readiness.ts"
-import { recallFindings, toFailoverStatus } from "../../../../src/checks/failover/readiness/verdict.ts"
+import { recallFindings, toFailoverStatus } from "../../../../src/checks/failover/readiness/readinessVerdict.ts"
 import { offerAcceptance } from "../../../../src/flow/findings/exits.ts"
 import { aboutGroup, aboutTopic, makeFinding } from "../../../../src/flow/findings/finding.ts"
 import { groupFindings, makeHeadline, mergeRemedies } from "../../../../src/flow/findings/grouping.ts"
-import { mustStop } from "../../../../src/flow/findings/verdict.ts"
+import { mustStop } from "../../../../src/flow/findings/policy.ts"
 
 const judge = (findings, acceptedFindings: ReadonlyArray<string> = []) =>
   judgeForFlow({ control: { isFailoverStrict: true, acceptedFindings } }, findings)

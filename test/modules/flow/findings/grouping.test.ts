@@ -6,7 +6,7 @@ import { renderFindings } from "../../../../src/cli/findingLines.ts"
 import { makeCommand } from "../../../../src/flow/findings/commandText.ts"
 import { aboutFlow, aboutGroup, aboutTopic, makeFinding } from "../../../../src/flow/findings/finding.ts"
 import { groupFindings, makeHeadline, mergeRemedies } from "../../../../src/flow/findings/grouping.ts"
-import { judgeFindings } from "../../../../src/flow/findings/verdict.ts"
+import { judgeFindings } from "../../../../src/flow/findings/policy.ts"
 
 const ALIASES = { source: "east", target: "west" }
 

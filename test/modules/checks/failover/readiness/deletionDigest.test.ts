@@ -1,8 +1,8 @@
 /** However many topics and groups users delete, the service shows a few findings about them. */
 import { assert, it } from "vitest"
-import { DELETION_NOTE_MS, DeletionDigest } from "../../../../../src/checks/failover/readiness/verdict.ts"
+import { DELETION_NOTE_MS, DeletionDigest } from "../../../../../src/checks/failover/readiness/deletionDigest.ts"
 import { aboutGroup, aboutTopic, makeFinding } from "../../../../../src/flow/findings/finding.ts"
-import { judgeFindings } from "../../../../../src/flow/findings/verdict.ts"
+import { judgeFindings } from "../../../../../src/flow/findings/policy.ts"
 
 const topicGone = (name: string) => makeFinding("source-topic-gone", aboutTopic(name), name)
 const groupGone = (name: string) => makeFinding("group-only-on-target", aboutGroup(name), name)

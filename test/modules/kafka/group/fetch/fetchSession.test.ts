@@ -80,9 +80,9 @@ describe("a fetch session", () => {
     assert.isNull(session.findRequested("", IDS[2], 0))
   })
 
-  it("lists partitions in turn order and groups adjacent ones by topic", () => {
+  it("lists partitions in fetch order and groups adjacent ones by topic", () => {
     const states = [0, 1, 2, 3].map((n) => partition(n))
-    for (const [n, state] of states.entries()) state.turn = [0, 1, 3, 2][n] as number
+    for (const [n, state] of states.entries()) state.fetchOrder = [0, 1, 3, 2][n] as number
     const { topics } = new FetchSession(1_000).request(asking(states))
     assert.deepStrictEqual(
       topics.map(({ partitions, topic }) => [topic, partitions.map((part) => part.partition)]),

@@ -1,10 +1,14 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
 import { TestClock } from "effect/testing"
-import { applyCheck, readVerdict, toFailoverStatus } from "../../../../../src/checks/failover/readiness/verdict.ts"
+import {
+  applyCheck,
+  readVerdict,
+  toFailoverStatus
+} from "../../../../../src/checks/failover/readiness/readinessVerdict.ts"
 import { VerdictWriter } from "../../../../../src/checks/failover/readiness/verdictWriter.ts"
 import { confirmFindings } from "../../../../../src/checks/failover/readiness/readinessWatch.ts"
-import { planVerdict, VerdictRecord } from "../../../../../src/flow/state/verdict.ts"
+import { planVerdict, VerdictRecord } from "../../../../../src/flow/state/storedVerdict.ts"
 
 const NOWHERE = { topics: [], groups: [] }
 

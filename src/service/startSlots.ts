@@ -21,11 +21,11 @@ const awaitSpareTime = Effect.gen(function*() {
 })
 
 /** Returns the effect that waits until one more flow may start. */
-export const makeStartTurns: Effect.Effect<Effect.Effect<void>, never, Scope.Scope> = Effect.map(
+export const makeStartSlots: Effect.Effect<Effect.Effect<void>, never, Scope.Scope> = Effect.map(
   Effect.scope,
   (scope) => {
-    const turns = Semaphore.makeUnsafe(STARTS_AT_ONCE)
-    const passOn = Effect.forkIn(Effect.andThen(awaitSpareTime, turns.release(1)), scope)
-    return Effect.uninterruptibleMask((restore) => Effect.asVoid(Effect.andThen(restore(turns.take(1)), passOn)))
+    const slots = Semaphore.makeUnsafe(STARTS_AT_ONCE)
+    const passOn = Effect.forkIn(Effect.andThen(awaitSpareTime, slots.release(1)), scope)
+    return Effect.uninterruptibleMask((restore) => Effect.asVoid(Effect.andThen(restore(slots.take(1)), passOn)))
   }
 )

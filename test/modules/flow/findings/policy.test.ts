@@ -1,6 +1,6 @@
 import { assert, it } from "vitest"
 import { aboutGroup, makeFinding } from "../../../../src/flow/findings/finding.ts"
-import { judgeFindings, mustStop } from "../../../../src/flow/findings/verdict.ts"
+import { judgeFindings, mustStop } from "../../../../src/flow/findings/policy.ts"
 import { addLines } from "../../../kit/reports.ts"
 
 const FINDINGS = [

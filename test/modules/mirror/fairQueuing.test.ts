@@ -1,7 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import type { RateLimit } from "../../../src/mirror/rateLimit.ts"
-import { TopicTurns, type TurnOptions, withTurns } from "../../../src/mirror/topicTurns.ts"
+import { FairScheduler, type FairQueuingOptions, withFairQueuing } from "../../../src/mirror/fairQueuing.ts"
 import { deliveredBytes } from "../../../src/mirror/transactionBudget.ts"
 import { itVirtual } from "../../kit/virtualTime.ts"
 import { delivery, rec, storedBatch } from "./batches.ts"
@@ -11,8 +11,8 @@ const RECORD = delivery([[0, 0]], [storedBatch([rec(0)])])
 const BYTES = deliveredBytes(RECORD)
 
 /** By default, the rate is used up for the next 7 ms, and a transaction has one record. */
-const makeTurns = (limit: Partial<RateLimit> = {}) =>
-  new TopicTurns(
+const makeScheduler = (limit: Partial<RateLimit> = {}) =>
+  new FairScheduler(
     {
       bytesPerSecond: 100,
       laneRate: BYTES,
@@ -23,9 +23,9 @@ const makeTurns = (limit: Partial<RateLimit> = {}) =>
     } as RateLimit
   )
 
-const addQueue = (turns: TopicTurns, topic: string, served: number) => {
+const addQueue = (scheduler: FairScheduler, topic: string, served: number) => {
   const queue = { topic, deliveries: [], served }
-  turns.set(queue, [RECORD])
+  scheduler.set(queue, [RECORD])
   return queue
 }
 
@@ -33,34 +33,34 @@ describe("a topic's queue at 100 bytes per second", () => {
   it.each([[false, [50, 110]], [true, [50, 110, 111]]])(
     "leads by at most a second, unless rate is unused (%s)",
     (isUnused, order) => {
-      const turns = makeTurns({ hasUnusedRate: () => isUnused })
-      addQueue(turns, "of another lane", 10)
-      turns.set(addQueue(turns, "emptied", 0), [])
-      const own = [111, 50, 110].map((served) => addQueue(turns, `t${served}`, served))
-      assert.deepStrictEqual(turns.select(own, 0).map(({ served }) => served), order)
+      const scheduler = makeScheduler({ hasUnusedRate: () => isUnused })
+      addQueue(scheduler, "of another lane", 10)
+      scheduler.set(addQueue(scheduler, "emptied", 0), [])
+      const own = [111, 50, 110].map((served) => addQueue(scheduler, `t${served}`, served))
+      assert.deepStrictEqual(scheduler.select(own, 0).map(({ served }) => served), order)
     }
   )
 
   it("catches up by at most four seconds, and is charged for each lane that has the topic", () => {
-    const turns = makeTurns()
-    turns.charge(addQueue(turns, "busy", 1_000), 1)
-    const idle = addQueue(turns, "idle", 0)
-    addQueue(turns, "idle", 0)
-    turns.charge(idle, 10)
+    const scheduler = makeScheduler()
+    scheduler.charge(addQueue(scheduler, "busy", 1_000), 1)
+    const idle = addQueue(scheduler, "idle", 0)
+    addQueue(scheduler, "idle", 0)
+    scheduler.charge(idle, 10)
     assert.strictEqual(idle.served, 620)
   })
 })
 
 describe("a lane that waits for the rate limit", () => {
   /** Each letter is one queued record of that topic. */
-  const queueUp = Effect.fnUntraced(function*(topics: string, options: Partial<TurnOptions> = {}) {
+  const queueUp = Effect.fnUntraced(function*(topics: string, options: Partial<FairQueuingOptions> = {}) {
     const owned = [...topics].map((topic) => ({ ...RECORD, topic }))
     const { log, parts } = makeWorld({ deliveries: [[...owned]], owns: (one) => owned.includes(one) })
     const pollWithin = (ms: number) => Effect.as(Effect.sync(() => log.push(`poll ${ms}`)), [])
-    const source = yield* withTurns(
+    const source = yield* withFairQueuing(
       { ...parts.source, pollWithin },
       {
-        turns: makeTurns(),
+        scheduler: makeScheduler(),
         budget: { limit: () => assert.fail("the lane may not write yet") },
         maxBytes: Infinity,
         topicCount: () => 2,

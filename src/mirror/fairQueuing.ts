@@ -31,7 +31,7 @@ interface TopicQueue {
 }
 
 /** Decides which queues may be served. The lanes of a flow share one instance. */
-export class TopicTurns {
+export class FairScheduler {
   readonly limit: RateLimit
   /** The non-empty queues of all lanes, by topic. */
   readonly #waiting = new Map<string, Set<TopicQueue>>()
@@ -67,8 +67,8 @@ export class TopicTurns {
   }
 }
 
-export interface TurnOptions {
-  readonly turns: TopicTurns
+export interface FairQueuingOptions {
+  readonly scheduler: FairScheduler
   readonly budget: Pick<TransactionBudget, "limit">
   /** The memory that the lane may use for queued records. */
   readonly maxBytes: number
@@ -82,13 +82,13 @@ const bytesOf = (deliveries: ReadonlyArray<Delivery>): number =>
 /** One lane's queues. A partition is fetched only if neither the lane nor its topic's queue has paused it. */
 class LaneQueues<E> {
   readonly #source: Source<E>
-  readonly #options: TurnOptions
+  readonly #options: FairQueuingOptions
   readonly #queues = new Map<string, TopicQueue>()
   readonly #pausedByLane = new Set<string>()
   /** The topics that are paused for the rate limit, each with its partition count at the time of the pause. */
   readonly #pausedTopics = new Map<string, number>()
 
-  constructor(source: Source<E>, options: TurnOptions) {
+  constructor(source: Source<E>, options: FairQueuingOptions) {
     this.#source = source
     this.#options = options
   }
@@ -96,7 +96,7 @@ class LaneQueues<E> {
   /** Drops the deliveries for which `keep` is false, and returns the queues that still have some. */
   prune(keep = this.#source.owns): ReadonlyArray<TopicQueue> {
     return [...this.#queues.values()].filter((queue) => {
-      if (queue.deliveries.length > 0) this.#options.turns.set(queue, queue.deliveries.filter((one) => keep(one)))
+      if (queue.deliveries.length > 0) this.#options.scheduler.set(queue, queue.deliveries.filter((one) => keep(one)))
       return queue.deliveries.length > 0
     })
   }
@@ -104,26 +104,26 @@ class LaneQueues<E> {
   #add(polled: ReadonlyArray<Delivery>): void {
     for (const [topic, deliveries] of Map.groupBy(polled, (delivery) => delivery.topic)) {
       const queue = this.#queues.getOrInsertComputed(topic, () => ({ topic, deliveries: [], served: 0 }))
-      this.#options.turns.set(queue, [...queue.deliveries, ...deliveries])
+      this.#options.scheduler.set(queue, [...queue.deliveries, ...deliveries])
     }
   }
 
   /** Removes one transaction's worth of records from the queues. */
   #take(queues: ReadonlyArray<TopicQueue>): ReadonlyArray<Delivery> {
-    const { budget, turns } = this.#options
+    const { budget, scheduler } = this.#options
     const [taken, rest] = splitAtLimit(queues.flatMap(({ deliveries }) => deliveries), budget.limit())
     const left = Map.groupBy(rest, ({ topic }) => topic)
     for (const [topic, deliveries] of Map.groupBy(taken, (delivery) => delivery.topic)) {
       const queue = this.#queues.get(topic) as TopicQueue
-      turns.charge(queue, bytesOf(deliveries))
-      turns.set(queue, left.get(topic) ?? [])
+      scheduler.charge(queue, bytesOf(deliveries))
+      scheduler.set(queue, left.get(topic) ?? [])
     }
     return taken
   }
 
   /** The topics that must not be fetched now. */
   #listFull(held: ReadonlyArray<TopicQueue>, now: number): ReadonlyArray<string> {
-    const { maxBytes, topicCount, turns: { limit } } = this.#options
+    const { maxBytes, topicCount, scheduler: { limit } } = this.#options
     if (topicCount() < 2 || limit.hasUnusedRate(now) && held.length === 0) return []
     if (this.#source.pollWithin === undefined) {
       // This source cannot fetch ahead, so the topic that has been served most sits out.
@@ -137,7 +137,7 @@ class LaneQueues<E> {
   }
 
   #hasRoom(held: ReadonlyArray<TopicQueue>): boolean {
-    const { maxBytes, topicCount, turns: { limit } } = this.#options
+    const { maxBytes, topicCount, scheduler: { limit } } = this.#options
     const bytes = bytesOf(held.flatMap(({ deliveries }) => deliveries))
     if (topicCount() < 2 || bytes >= maxBytes) return false
     // With one queue there is nothing to choose from, however long it takes to write.
@@ -163,14 +163,14 @@ class LaneQueues<E> {
   readonly poll = Effect.fnUntraced(
     { self: this },
     function*(this: LaneQueues<E>, whenEmpty: Source<E>["poll"], maxWaitMs: number) {
-      const { turns } = this.#options
+      const { scheduler } = this.#options
       const { pollWithin } = this.#source
       const held = this.prune()
       let now = yield* nowMs
       yield* this.#pauseOnly(new Set(this.#listFull(held, now)))
       if (held.length === 0) this.#add(yield* whenEmpty)
       else {
-        const dueInMs = turns.select(held, now).length > 0 ? Math.ceil(turns.limit.startWait(now)) : POLL_MS
+        const dueInMs = scheduler.select(held, now).length > 0 ? Math.ceil(scheduler.limit.startWait(now)) : POLL_MS
         const waitMs = Math.min(maxWaitMs, POLL_MS, dueInMs)
         // A share consumer sends no fetch for a poll with a timeout of 0.
         if (pollWithin !== undefined && this.#hasRoom(held)) this.#add(yield* pollWithin(Math.max(1, waitMs)))
@@ -178,7 +178,7 @@ class LaneQueues<E> {
       }
       now = yield* nowMs
       const queues = this.prune()
-      return queues.length === 0 || turns.limit.startWait(now) > 0 ? [] : this.#take(turns.select(queues, now))
+      return queues.length === 0 || scheduler.limit.startWait(now) > 0 ? [] : this.#take(scheduler.select(queues, now))
     }
   )
 
@@ -195,8 +195,11 @@ class LaneQueues<E> {
     })
 }
 
-/** Returns a source that delivers at the limit's pace, and from each topic in turn. */
-export const withTurns = <E>(source: Source<E>, options: TurnOptions): Effect.Effect<Source<E>, never, Scope.Scope> =>
+/** Returns a source that delivers at the limit's pace, and equally from each topic. */
+export const withFairQueuing = <E>(
+  source: Source<E>,
+  options: FairQueuingOptions
+): Effect.Effect<Source<E>, never, Scope.Scope> =>
   Effect.map(
     Effect.acquireRelease(
       Effect.sync(() => new LaneQueues(source, options)),

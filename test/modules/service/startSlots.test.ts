@@ -1,7 +1,7 @@
 import { assert, it } from "@effect/vitest"
 import { Clock, Duration, Effect, Fiber } from "effect"
 import { TestClock } from "effect/testing"
-import { makeStartTurns } from "../../../src/service/startTurns.ts"
+import { makeStartSlots } from "../../../src/service/startSlots.ts"
 
 /** Starts 24 flows, none of which ever finishes its start. Each timer fires `lateMs` late. */
 const startFlows = Effect.fnUntraced(function*(lateMs: number) {
@@ -9,9 +9,9 @@ const startFlows = Effect.fnUntraced(function*(lateMs: number) {
   const late = Object.assign(Object.create(clock), {
     sleep: (duration) => clock.sleep(Duration.sum(duration, Duration.millis(lateMs)))
   })
-  const awaitTurn = yield* makeStartTurns
+  const awaitSlot = yield* makeStartSlots
   let started = 0
-  const start = Effect.andThen(Effect.map(awaitTurn, () => started++), Effect.never)
+  const start = Effect.andThen(Effect.map(awaitSlot, () => started++), Effect.never)
   const fibers = yield* Effect.forEach(
     Array.from({ length: 24 }),
     () => Effect.forkScoped(Effect.provideService(start, Clock.Clock, late))
@@ -31,7 +31,7 @@ it.effect("a process without spare time starts its flows more slowly, but starts
     assert.deepStrictEqual([yield* countAfter(5_000), yield* countAfter(2_000), yield* countAfter(6_000)], [8, 16, 24])
   }))
 
-it.effect("a flow that is stopped while it waits takes no turn", () =>
+it.effect("a flow that is stopped while it waits takes no slot", () =>
   Effect.gen(function*() {
     const { countAfter, fibers } = yield* startFlows(0)
     yield* countAfter(0)
