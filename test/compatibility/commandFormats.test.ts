@@ -5,7 +5,7 @@ import { readCommands } from "../../src/flow/state/flowCommands.ts"
 import * as Kinds from "../kit/controlRecords.ts"
 import { removeTopic } from "../modules/service/removeTopic.ts"
 import { hasRead } from "../modules/service/worldGroups.ts"
-import { makeLifecycleWorld } from "../modules/commands/lifecycle/world.ts"
+import { makeLifecycleWorld } from "../modules/commands/lifecycleWorld.ts"
 import { itVirtual } from "../kit/virtualTime.ts"
 
 /** As written by the last builds of 0.1.0, which added the operators' commands. Their `promote` stored only the first. */

@@ -29,7 +29,7 @@ import { type Bootstrap, load, makeRecords } from "../../kit/loader.ts"
 import { makeWorkFolder, projectRoot } from "../../kit/paths.ts"
 import { sharedClusters, unique } from "../../kit/shared.ts"
 import { until } from "../../kit/until.ts"
-import { runWords, succeed } from "../../modules/commands/lifecycle/operator.ts"
+import { runWords, succeed } from "../../modules/commands/operator.ts"
 import { configureUser, login } from "../../kit/scram.ts"
 import { asSuperUser, setAcls, startSecuredPair } from "../security/securedPair.ts"
 

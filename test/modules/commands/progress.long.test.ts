@@ -3,7 +3,7 @@ import { assert, describe } from "@effect/vitest"
 import { Effect } from "effect"
 import { inStep, openStepDetail, showProgress } from "../../../src/commands/progress.ts"
 import { itVirtual } from "../../kit/virtualTime.ts"
-import { makeOperatedWorld, runWords } from "./lifecycle/operator.ts"
+import { makeOperatedWorld, runWords } from "./operator.ts"
 
 const listProgress = (err: string): ReadonlyArray<string> => err.split("\n").filter((line) => line.includes("still "))
 

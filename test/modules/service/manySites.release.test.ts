@@ -11,8 +11,8 @@ import { settingOf } from "../../kit/embedded/model/settings.ts"
 import { makeWorkFolder } from "../../kit/paths.ts"
 import { listShopFlows, makeSale, openSitesFile } from "../../kit/sitesFile.ts"
 import { itVirtual } from "../../kit/virtualTime.ts"
-import { runWords } from "../commands/lifecycle/operator.ts"
-import { startCluster } from "../commands/lifecycle/recoveryWorld.ts"
+import { runWords } from "../commands/operator.ts"
+import { startCluster } from "../commands/recoveryWorld.ts"
 import { valuesOf } from "./flowWorld.ts"
 
 const FAILOVER_WORDS = /fail.?over|promot|standby/i

@@ -10,8 +10,8 @@ import { RepairToken } from "../../../src/mirror/sources/fetchHole.ts"
 import { ShareReaders } from "../../../src/sync/groups/shareReaders.ts"
 import { LIMITS, member } from "../../kit/shareMember.ts"
 import { delivery, rec, storedBatch } from "../mirror/batches.ts"
-import { makeRecoveryWorld, type World } from "../commands/lifecycle/recoveryWorld.ts"
-import { measureCopy, startShareGroup } from "../commands/lifecycle/shareCopies.ts"
+import { makeRecoveryWorld, type World } from "../commands/recoveryWorld.ts"
+import { measureCopy, startShareGroup } from "../mirror/shareCopies.ts"
 
 type Side = World["east"]
 

@@ -8,7 +8,7 @@ import { settingOf } from "../../kit/embedded/model/settings.ts"
 import { makeWorkFolder } from "../../kit/paths.ts"
 import { checkService } from "../../kit/reports.ts"
 import { itVirtual } from "../../kit/virtualTime.ts"
-import { makeRecoveryWorld, type World } from "../commands/lifecycle/recoveryWorld.ts"
+import { makeRecoveryWorld, type World } from "../commands/recoveryWorld.ts"
 
 const BOTH = {
   "on.target.in.use": "continue",

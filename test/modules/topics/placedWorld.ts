@@ -9,7 +9,7 @@ import { murmur2 } from "../../../src/kafka/wire/partitioners.ts"
 import { readCommitted } from "../../drill/healthy/records.ts"
 import type { Plain } from "../../kit/configFile.ts"
 import { makeFlowWorld } from "../service/flowWorld.ts"
-import { runWords } from "../commands/lifecycle/operator.ts"
+import { runWords } from "../commands/operator.ts"
 
 export const COPY = "east.orders"
 

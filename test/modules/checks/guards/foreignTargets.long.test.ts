@@ -1,6 +1,6 @@
 import { assert } from "@effect/vitest"
 import { Effect } from "effect"
-import { makeRecoveryWorld } from "../../commands/lifecycle/recoveryWorld.ts"
+import { makeRecoveryWorld } from "../../commands/recoveryWorld.ts"
 import { itVirtual } from "../../../kit/virtualTime.ts"
 
 itVirtual(

@@ -2,7 +2,7 @@
 import { inVirtualTime } from "../../../kit/virtualTime.ts"
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { listCodes, makeRecoveryWorld, watchVerdict, type World } from "../../commands/lifecycle/recoveryWorld.ts"
+import { listCodes, makeRecoveryWorld, watchVerdict, type World } from "../../commands/recoveryWorld.ts"
 
 const LATEST = { "auto.offset.reset": "latest" }
 

@@ -6,7 +6,7 @@ import { createTopics } from "../../../../src/kafka/wire/messages/createTopics.t
 import { describeConfigs } from "../../../../src/kafka/wire/messages/describeConfigs.ts"
 import { incrementalAlterConfigs } from "../../../../src/kafka/wire/messages/incrementalAlterConfigs.ts"
 import { TOPIC_AUTHORIZATION_FAILED } from "../../../../src/kafka/wire/protocol/errorCodes.ts"
-import { listCodes, makeRecoveryWorld, watchVerdict, type World } from "../../commands/lifecycle/recoveryWorld.ts"
+import { listCodes, makeRecoveryWorld, watchVerdict, type World } from "../../commands/recoveryWorld.ts"
 import { editResponses, intercept } from "../../../kit/embedded/intercept.ts"
 import { settingOf } from "../../../kit/embedded/model/settings.ts"
 

@@ -2,7 +2,7 @@
 import { inVirtualTime } from "../../../kit/virtualTime.ts"
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { makeRecoveryWorld, type World } from "../../commands/lifecycle/recoveryWorld.ts"
+import { makeRecoveryWorld, type World } from "../../commands/recoveryWorld.ts"
 import type { Plain } from "../../../kit/configFile.ts"
 
 const HEADER = "provenance.header.enabled"

@@ -4,7 +4,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { fetchAt } from "../../../../src/kafka/group/fetch/fetchPartition.ts"
 import { decodeRecords } from "../../../../src/kafka/wire/batch/records.ts"
-import { listCodes, makeRecoveryWorld, watchVerdict, type World } from "../../commands/lifecycle/recoveryWorld.ts"
+import { listCodes, makeRecoveryWorld, watchVerdict, type World } from "../../commands/recoveryWorld.ts"
 import { member } from "../../../kit/shareMember.ts"
 
 /** Only a lane can notice the deletion in time. */

@@ -5,7 +5,7 @@ import { controlTopicName } from "../../../../src/flow/control/controlLog.ts"
 import type { Plain } from "../../../kit/configFile.ts"
 import { deleteTopic } from "../../../kit/embedded/model/topics.ts"
 import { itVirtual } from "../../../kit/virtualTime.ts"
-import { makeRecoveryWorld } from "../../commands/lifecycle/recoveryWorld.ts"
+import { makeRecoveryWorld } from "../../commands/recoveryWorld.ts"
 import { type FlowWorld, makeFlowWorld } from "../../service/flowWorld.ts"
 import { removeTopic } from "../../service/removeTopic.ts"
 

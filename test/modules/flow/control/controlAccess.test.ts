@@ -10,7 +10,7 @@ import { ledgerTopicName } from "../../../../src/txn/ledger/ledgerTopic.ts"
 import { denyTopics } from "../../../kit/embedded/denyTopics.ts"
 import { editResponses } from "../../../kit/embedded/intercept.ts"
 import { itVirtual } from "../../../kit/virtualTime.ts"
-import { makeLifecycleWorld } from "../../commands/lifecycle/world.ts"
+import { makeLifecycleWorld } from "../../commands/lifecycleWorld.ts"
 
 const TOPIC = controlTopicName("flow")
 const GRANT = /lacks READ on the topic __onceover_control_flow on "west".*kafka-acls.sh .*--operation Read/

@@ -6,7 +6,7 @@ import { connectFlow } from "../../../../src/flow/connect.ts"
 import { makeControlLog } from "../../../../src/flow/control/controlLog.ts"
 import { orderReplays, type ReplayOrder } from "../../../../src/integrity/replay/orderReplays.ts"
 import { readTopicMapping } from "../../../../src/topics/readMapping.ts"
-import { makeRecoveryWorld, type World } from "../../commands/lifecycle/recoveryWorld.ts"
+import { makeRecoveryWorld, type World } from "../../commands/recoveryWorld.ts"
 
 /** Orders a replay of orders-0 as one more process of the flow would. */
 const order = Effect.fnUntraced(function*(world: World, wanted: Omit<ReplayOrder, "partition" | "topic">) {

@@ -3,7 +3,7 @@ import { assert, describe } from "@effect/vitest"
 import { Effect } from "effect"
 import { offsetKey } from "../../../kit/embedded/model/groupOffsets.ts"
 import { itVirtual } from "../../../kit/virtualTime.ts"
-import { listCodes, makeRecoveryWorld } from "../../commands/lifecycle/recoveryWorld.ts"
+import { listCodes, makeRecoveryWorld } from "../../commands/recoveryWorld.ts"
 
 const makeWorld = Effect.gen(function*() {
   const world = yield* makeRecoveryWorld()

@@ -4,7 +4,7 @@ import { Effect } from "effect"
 import { parseConfig } from "../../../../src/config/load.ts"
 import { renderYaml } from "../../../../src/config/mm2/yaml.ts"
 import { importMm2Offsets } from "../../../../src/sync/mirrormaker/importOffsets.ts"
-import { makeRecoveryWorld } from "../../commands/lifecycle/recoveryWorld.ts"
+import { makeRecoveryWorld } from "../../commands/recoveryWorld.ts"
 import { importText } from "../../../kit/mm2File.ts"
 import { itVirtual } from "../../../kit/virtualTime.ts"
 

@@ -5,8 +5,8 @@ import { rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { folder } from "../../../kit/configFile.ts"
 import { itVirtual } from "../../../kit/virtualTime.ts"
-import { runWords, succeed } from "../../commands/lifecycle/operator.ts"
-import { startCluster } from "../../commands/lifecycle/recoveryWorld.ts"
+import { runWords, succeed } from "../../commands/operator.ts"
+import { startCluster } from "../../commands/recoveryWorld.ts"
 
 const OFFSETS = "mm2-offsets.east.internal"
 const POLICIES = { DefaultReplicationPolicy: "east.", IdentityReplicationPolicy: "" }
