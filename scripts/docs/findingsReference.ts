@@ -37,6 +37,7 @@ On a cluster with TLS or SASL, a remedy that runs one of Kafka's tools expects a
 const describeCode = (code: FindingCode): string => {
   const { about, accept, kind, leavesReady, severity } = CATALOG[code]
   if (kind === "run") return `## ${code}\n\n${about}\n\nThis is a ${severity} for \`run\` and \`check\`.\n`
+  if (kind === "running") return `## ${code}\n\n${about}\n\nThis is a ${severity} in \`status\`.\n`
   const override = severity === "note" || severity === "warning"
     ? ""
     : accept?.flag === true

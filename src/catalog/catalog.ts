@@ -4,6 +4,7 @@ import { CONFIG_FINDINGS } from "./codes/configs.ts"
 import { FLOW_FINDINGS } from "./codes/flow.ts"
 import { GROUP_FINDINGS } from "./codes/groups.ts"
 import { REVERSAL_FINDINGS } from "./codes/reversal.ts"
+import { RUNNING_FINDINGS } from "./codes/running.ts"
 import { SERVICE_FINDINGS } from "./codes/service.ts"
 import { TOPIC_FINDINGS } from "./codes/topics.ts"
 import { WATCH_FINDINGS } from "./codes/watch.ts"
@@ -18,6 +19,7 @@ const DEFINITIONS = {
   ...TOPIC_FINDINGS,
   ...WATCH_FINDINGS,
   ...SERVICE_FINDINGS,
+  ...RUNNING_FINDINGS,
   ...CONFIG_FINDINGS,
   ...GROUP_FINDINGS,
   ...ACCESS_FINDINGS,

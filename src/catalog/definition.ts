@@ -21,6 +21,7 @@ export interface FindingTraits {
     | "failure"
     | "service"
     | "stall"
+    | "running"
   /** It matters only if applications move, so a flow that plans no failover does not report it. */
   readonly isForFailover: boolean
   /**
@@ -71,8 +72,18 @@ export interface HeadlineFacts extends Omit<CauseFacts, "subjects"> {
   /** The verbs that agree with the subjects. */
   readonly is: "is" | "are"
   readonly has: "has" | "have"
+  /** " (orders-0, orders-1 and 3 more)", or "" if the findings are about the whole flow. */
+  readonly names: string
+  /** Counts the subjects: "1 partition is", or "5 partitions are". */
+  readonly countAs: (one: string, several: string) => string
+  /** The flow's state, such as "retrying". */
+  readonly state: string
+  /** The process that has the first finding: "this process", or "instance b". */
+  readonly process: string
+  /** The task that has reported the first finding. */
+  readonly reporter: string
   /** What the causes of all the findings have in common. */
-  readonly cause: { readonly groupState?: string | undefined }
+  readonly cause: { readonly groupState?: string | undefined; readonly process?: string | undefined }
 }
 
 /** What an operator who is paged needs. */
@@ -83,7 +94,25 @@ interface Alarm {
   readonly remedy: string
 }
 
-interface FindingDetails extends FindingTraits, Partial<Alarm> {
+/** How the status of a running flow shows a finding, and relates it to others (service/summary/causes.ts). */
+interface StatusTraits {
+  /** While it lasts, the flow or the finding's partition is "blocked", with the finding as the reason. */
+  readonly blocks?: "flow" | "partition"
+  /** It is about a broker that cannot be used. Such findings make up an outage, which others may follow. */
+  readonly isOutage?: true
+  /** It keeps records of its topic from the target. Such findings about one topic have one cause. */
+  readonly stallsTopic?: true
+  /** It causes the findings with these codes. */
+  readonly explains?: ReadonlyArray<string>
+  /** Its findings share a headline only if one task has reported them, or only if they have the same error. */
+  readonly groupedBy?: "reporter" | "error"
+  /** Of the findings of one cause, the one with the highest precedence gives the headline. Default: 0. */
+  readonly precedence?: number
+  /** The log has each one in full, even among many, because an operator has asked for that list. */
+  readonly hasOwnLogLine?: true
+}
+
+interface FindingDetails extends FindingTraits, StatusTraits, Partial<Alarm> {
   /** A warning that most sites have for some topics. A short report gives each one line, without remedies. */
   readonly isStanding?: true
   /** A risk that leaves a running flow ready. Under `failover.strict` it still stops a command. */
@@ -120,7 +149,9 @@ interface FindingDetails extends FindingTraits, Partial<Alarm> {
 }
 
 /** A code must have a headline and a remedy, unless it cannot make a running flow not ready. */
-type Urgency = Alarm | { readonly kind: "run" } | { readonly leavesReady: true } | { readonly isOnlyInCommands: true }
+type Urgency = Alarm | { readonly kind: "run" | "running" } | { readonly leavesReady: true } | {
+  readonly isOnlyInCommands: true
+}
 
 /** A warning or a note stops nothing, so it need not say how to accept it. */
 export type FindingDefinition<Code = string> =

@@ -34,3 +34,6 @@ export const SERVICE = { ...LASTING, kind: "service" } as const
 
 /** A fault of the running service that says what the target lacks, so a forced promotion repeats it. */
 export const STALL = { ...LASTING, kind: "stall" } as const
+
+/** A condition of a running flow that only its status reports. Unless the definition says otherwise, any outage can cause it. */
+export const RUNNING = { ...RUN, kind: "running", follows: ["source", "target"] } as const

@@ -18,7 +18,8 @@ export const CHECK_FINDINGS = {
   "guarantee-lowered": {
     ...RUN,
     severity: "risk",
-    about: "The flow would run with a weaker delivery guarantee than it asks for. The message says why."
+    headline: () => "the flow runs at-least-once instead of exactly-once",
+    about: "The flow runs, or would run, with a weaker delivery guarantee than it asks for. The message says why."
   },
   "acl-missing": {
     ...RUN,

@@ -20,6 +20,7 @@ export const SERVICE_FINDINGS = {
     severity: "problem",
     accept: { flag: false, file: "missing-records" },
     follows: ["source", "target"],
+    stallsTopic: true,
     headline: ({ target, topics }) => `records of ${topics} are not reaching "${target}"`,
     remedy: "Fix the cause that the status and the log of the flow's processes give",
     about:
@@ -75,6 +76,9 @@ export const SERVICE_FINDINGS = {
     accept: { flag: false, file: false },
     follows: [],
     leavesReady: true,
+    precedence: 4,
+    headline: ({ cause: { process }, countAs }) =>
+      `${process === undefined ? countAs("process has", "processes have") : `instance ${process} has`} stepped aside`,
     about:
       "A process cannot use a broker, and has left its partitions and the lead to the processes that can. The clusters are up and the flow continues, but with one process less. Check that process's network path and credentials. It returns by itself once it has reached every broker for a while."
   },

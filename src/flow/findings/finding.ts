@@ -3,6 +3,7 @@ import { type CommandWords, formatWords, isLibraryCall } from "./commandText.ts"
 import { CATALOG, type FindingCode } from "../../catalog/catalog.ts"
 import type { Severity } from "../../catalog/definition.ts"
 import type { FindingCause } from "../../metrics/failoverStatus.ts"
+import { partitionName } from "../../kafka/wire/partitionName.ts"
 import { BrokerError, ConnectionError } from "../../kafka/wire/errors.ts"
 import { ClusterUnusable } from "../errors.ts"
 
@@ -34,6 +35,14 @@ export interface Finding {
   /** Alternatives, the safest first, each followed by its further steps. */
   readonly remedies: ReadonlyArray<Remedy>
   readonly cause?: FindingCause
+  /** Narrows a subject that is a topic. */
+  readonly partition?: number
+  /** The topics that a finding about the whole flow affects, the worst first. */
+  readonly topics?: ReadonlyArray<string>
+  /** The log reports findings with different ids apart. Without an id or a `cause`, it goes by the message. */
+  readonly id?: string
+  /** A running flow neither shows, counts nor logs it until it has lasted this long. */
+  readonly graceMs?: number
 }
 
 /** What it takes to print a finding, or any other message that has remedies. */
@@ -43,8 +52,11 @@ export const makeFinding = (
   code: FindingCode,
   subject: FindingSubject,
   message: string,
-  { cause, records = null, remedies = [] }: Partial<Pick<Finding, "cause" | "records" | "remedies">> = {}
-): Finding => ({ code, severity: CATALOG[code].severity, subject, message, records, remedies, ...cause && { cause } })
+  { cause, records = null, remedies = [], ...details }: Partial<Omit<Finding, "code" | "message" | "subject">> = {}
+): Finding => {
+  const { severity } = CATALOG[code]
+  return { code, severity, subject, message, records, remedies, ...cause && { cause }, ...details }
+}
 
 /** Empty if the error names no cluster, broker or error code. */
 export const findCause = (error: unknown): FindingCause => {
@@ -64,6 +76,12 @@ export const aboutFlow = (name: string): FindingSubject => ({ kind: "flow", name
 export const aboutTopic = (name: string): FindingSubject => ({ kind: "topic", name })
 export const aboutGroup = (name: string): FindingSubject => ({ kind: "group", name })
 export const aboutPrincipal = (name: string): FindingSubject => ({ kind: "principal", name })
+
+/** "orders-0" for a partition. Null for the whole flow. */
+export const nameSubject = ({ partition, subject }: Pick<Finding, "partition" | "subject">): string | null => {
+  if (subject.kind === "flow") return null
+  return partition === undefined ? subject.name : partitionName(subject.name, partition)
+}
 
 /** The text of a step that needs no explanation. In the findings that 0.3.0 has stored, only this marks a further step. */
 export const NEXT_STEP = "After that"

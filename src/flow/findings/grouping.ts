@@ -4,15 +4,20 @@ import type { CauseFacts, HeadlineFacts } from "../../catalog/definition.ts"
 import { pluralize } from "../../util/plural.ts"
 import { sum } from "../../util/sum.ts"
 import { type CommandWords, toOptionWords } from "./commandText.ts"
-import type { Finding, FindingSubject, Remedy } from "./finding.ts"
+import { type Finding, type FindingSubject, nameSubject, type Remedy } from "./finding.ts"
 import { listAlternatives } from "./remedy.ts"
 import { listFirst } from "../../util/text.ts"
 import { groupBy } from "../../util/groupBy.ts"
 
 /** The code is any string, because a status may come from a later release. */
-export interface GroupedFinding extends Pick<Finding, "message" | "records" | "remedies" | "subject"> {
+export interface GroupedFinding extends Omit<Finding, "code" | "severity"> {
   readonly code: string
-  readonly cause?: Finding["cause"]
+  /** In the status of a running flow: what has reported it. */
+  readonly owner?: { readonly name: string }
+  /** The instance id of the process that has reported it, if that is another one. */
+  readonly instance?: string
+  /** How many more findings like it that process has left unnamed. */
+  readonly omitted?: number
 }
 
 /** Findings of one code, whose remedies differ only in the topic or group that their commands name. */
@@ -122,8 +127,11 @@ const toClause = (about: string): string =>
     (letter) => letter.toLowerCase()
   )
 
-const gatherHeadlineFacts = (group: FindingGroup, { source, target }: ClusterAliases): HeadlineFacts => {
-  const [{ cause, subject }] = group
+type HeadlineFlow = ClusterAliases & { readonly state?: string }
+
+const gatherHeadlineFacts = (group: FindingGroup, flow: HeadlineFlow): HeadlineFacts => {
+  const { source, state = "not running", target } = flow
+  const [{ cause, instance, owner, subject }] = group
   const names = listNames(group)
   const isOne = names.length === 1 && subject.kind !== "flow"
   const listed = names.length === 2 ? names.join(" and ") : listFirst(names, 2)
@@ -131,7 +139,11 @@ const gatherHeadlineFacts = (group: FindingGroup, { source, target }: ClusterAli
     if (kind !== subject.kind) return `some ${kind}s`
     return isOne ? `${kind} ${listed}` : `${kind}s ${listed}`
   }
-  const groupState = cause?.groupState
+  const affected = [...new Set(group.flatMap((one) => one.topics ?? nameSubject(one) ?? []))]
+  const count = new Set(group.map((one) => nameSubject(one) ?? one.cause?.process)).size +
+    sum(group.map(({ omitted = 0 }) => omitted))
+  const findShared = (key: "groupState" | "process") =>
+    group.every((one) => one.cause?.[key] === cause?.[key]) ? cause?.[key] : undefined
   return {
     source,
     target,
@@ -142,12 +154,17 @@ const gatherHeadlineFacts = (group: FindingGroup, { source, target }: ClusterAli
     principals: name("principal"),
     is: isOne ? "is" : "are",
     has: isOne ? "has" : "have",
-    cause: group.every((one) => one.cause?.groupState === groupState) ? { groupState } : {}
+    names: affected.length === 0 ? "" : ` (${listFirst(affected, 2)})`,
+    countAs: (one, several) => pluralize(count.toLocaleString("en-US"), one, several),
+    state,
+    process: instance === undefined ? "this process" : `instance ${instance}`,
+    reporter: owner?.name ?? "",
+    cause: { groupState: findShared("groupState"), process: findShared("process") }
   }
 }
 
 /** Says in words what findings of one code and one kind of subject have in common. */
-export const makeHeadline = (group: FindingGroup, aliases: ClusterAliases): string => {
+export const makeHeadline = (group: FindingGroup, aliases: HeadlineFlow): string => {
   const [{ code, message, subject }] = group
   const { about, headline } = findDefinition(code) ?? {}
   if (headline !== undefined) return headline(gatherHeadlineFacts(group, aliases))

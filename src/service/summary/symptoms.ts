@@ -69,7 +69,7 @@ const presentState = ({ state }: ReportedFlow): Presentation => ({
 export const toFinding = (
   { name }: ReportedFlow,
   { cause, code = "", message, records = null, remedies = [], subject = aboutFlow(name) }: SummarizedProblem
-): GroupedFinding => ({ cause, code, message, records, remedies, subject })
+): GroupedFinding => ({ ...cause && { cause }, code, message, records, remedies, subject })
 
 const presentFinding = (flow: ReportedFlow, problem: SummarizedProblem): Presentation => {
   const { foundAt, severity } = problem

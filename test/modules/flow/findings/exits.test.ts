@@ -13,7 +13,9 @@ const judge = (findings, acceptedFindings: ReadonlyArray<string> = []) =>
     .map((finding) => offerAcceptance("a.yaml", finding))
 
 it("has a short headline and a remedy for each alarm, also for one that is only remembered", () => {
-  const codes = FINDING_CODES.filter((code) => CATALOG[code].kind !== "run" && !CATALOG[code].isOnlyInCommands)
+  const codes = FINDING_CODES.filter((code) =>
+    !["run", "running"].includes(CATALOG[code].kind) && !CATALOG[code].isOnlyInCommands
+  )
   const findings = judge(codes.map((code) => makeFinding(code, aboutTopic("orders"), "")))
   const verdict = { checkedAtMs: 0, groupsSyncedAtMs: null, findings }
   const remembered = toFailoverStatus({ ...verdict, findings: recallFindings(verdict) }, 0).findings

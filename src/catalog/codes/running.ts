@@ -1,0 +1,131 @@
+/** The findings that only the status of a running flow has. No command waits for them, and the failover check stores none. */
+import type { FindingDefinitions } from "../definition.ts"
+import { RUNNING } from "../kinds.ts"
+
+export const RUNNING_FINDINGS = {
+  "flow-failed": {
+    ...RUNNING,
+    severity: "problem",
+    follows: [],
+    precedence: 3,
+    headline: () => "the flow has failed",
+    about: "The flow has stopped at an error that a retry cannot end. The message gives the error and its remedy."
+  },
+  "flow-not-running": {
+    ...RUNNING,
+    severity: "problem",
+    explains: ["lag-unknown", "control-topic-unusable"],
+    precedence: 3,
+    headline: ({ state }) => `the flow ${state === "stopped" ? "has" : "is"} ${state}`,
+    about:
+      "The flow is starting, retrying or stopping. Fix the cause that the message gives, and it continues by itself."
+  },
+  "flow-blocked": {
+    ...RUNNING,
+    severity: "problem",
+    blocks: "flow",
+    stallsTopic: true,
+    groupedBy: "reporter",
+    precedence: 3,
+    headline: ({ names, process }) => `the flow is blocked in ${process}${names}`,
+    about: "A process cannot mirror some or all topics. The message says what it waits for. It keeps trying."
+  },
+  "partition-blocked": {
+    ...RUNNING,
+    severity: "problem",
+    blocks: "partition",
+    stallsTopic: true,
+    groupedBy: "error",
+    precedence: 3,
+    headline: ({ countAs, names }) => `${countAs("partition is", "partitions are")} blocked${names}`,
+    about:
+      "The flow cannot mirror the next record of a partition, and continues in the others. The message gives the offset, the error and its remedy."
+  },
+  "records-failing": {
+    ...RUNNING,
+    severity: "problem",
+    follows: [],
+    precedence: 2,
+    headline: ({ names }) => `records are being left out${names}`,
+    about: "Records of a topic keep being dead-lettered or skipped. Fix the error that the log gives."
+  },
+  "topic-paused": {
+    ...RUNNING,
+    severity: "risk",
+    follows: [],
+    stallsTopic: true,
+    precedence: 1,
+    headline: ({ countAs, names }) => `${countAs("topic is", "topics are")} paused${names}`,
+    about: "Nothing is mirrored from a topic until you run `resume`."
+  },
+  "flow-lagging": {
+    ...RUNNING,
+    severity: "risk",
+    headline: ({ names }) => `the flow is more than a minute behind${names}`,
+    about:
+      "The oldest waiting record is over a minute old. If the lag does not shrink, [tune the flow](../guides/troubleshooting.md#tuning)."
+  },
+  "source-transaction-open": {
+    ...RUNNING,
+    severity: "risk",
+    headline: ({ names, source }) => `a transaction stays open on "${source}"${names}`,
+    about: "The flow waits at an open transaction on the source. Check its producer, or abort it."
+  },
+  "padding-pending": {
+    ...RUNNING,
+    severity: "risk",
+    headline: ({ target }) => `the flow is padding partitions on "${target}"`,
+    about: "With `offsets: equal`, a partition's records wait until its padding is written. That ends by itself."
+  },
+  "broker-unusable": {
+    ...RUNNING,
+    severity: "problem",
+    isOutage: true,
+    about:
+      "Brokers of a cluster cannot be used. They are unreachable or silent, or reject the login. Check them, the network and the credentials. The flow continues by itself."
+  },
+  "target-cluster-changed": {
+    ...RUNNING,
+    severity: "problem",
+    about:
+      "Another cluster responds at the target's addresses. Correct `bootstrap.servers`, or follow the remedy for a replaced cluster."
+  },
+  "site-offline": {
+    ...RUNNING,
+    severity: "risk",
+    about: "No broker of a site responds. Its flows continue by themselves when it returns."
+  },
+  "processes-unknown": {
+    ...RUNNING,
+    severity: "risk",
+    follows: ["target"],
+    explains: ["control-topic-unusable"],
+    headline: () => "the state of the flow's other processes is unknown",
+    about:
+      "This process cannot read what the others report. Read the status of each, and check its connection to the target."
+  },
+  "task-failed": {
+    ...RUNNING,
+    severity: "risk",
+    groupedBy: "reporter",
+    headline: ({ names, reporter }) => `the task "${reporter}" has a problem${names}`,
+    about:
+      "A background task has failed, or has left work undone. Fix the cause that the message gives. The task repeats by itself."
+  },
+  "task-note": {
+    ...RUNNING,
+    severity: "note",
+    about: "A background task reports something that needs no action."
+  },
+  "acl-dry-run": {
+    ...RUNNING,
+    severity: "note",
+    hasOwnLogLine: true,
+    about: "The ACL sync is in a dry run, and would make this change."
+  },
+  "broker-limit": {
+    ...RUNNING,
+    severity: "note",
+    about: "A quota or a limit on the size of requests slows the flow. The message says what to raise."
+  }
+} as const satisfies FindingDefinitions
