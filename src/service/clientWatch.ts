@@ -1,7 +1,8 @@
 /** The leader's task that stores which groups read with a library that mishandles markers, for `promote` to name them. */
-import { Effect, Schedule } from "effect"
+import { Effect } from "effect"
 import { offsetModeOf } from "../config/offsetMode.ts"
 import { planClientRecords, readGroupClients } from "../checks/failover/markerClients.ts"
+import { runCheck } from "../flow/status/periodicCheck.ts"
 import { listReachableGroups } from "../kafka/admin/groups.ts"
 import { skipAvoidedBrokers } from "../kafka/wire/avoidedBrokers.ts"
 import { ownGroups } from "../sync/groups/internalGroups.ts"
@@ -17,7 +18,7 @@ export const watchClients = Effect.gen(function*() {
   const { controlLog, leadership } = yield* Control
   const listOwn = () => ownGroups(config, flow, controlLog.cached())
   const isSelected = groupFilter(flow.offsets.groups, flow.offsets.groupsExclude, listOwn)
-  const refresh = Effect.gen(function*() {
+  const check = Effect.gen(function*() {
     if (state.isPromoted) return
     const { groups, unreachable } = yield* skipAvoidedBrokers(listReachableGroups(source))
     const consuming = [...groups.values()].filter(({ id, protocolType }) =>
@@ -27,10 +28,7 @@ export const watchClients = Effect.gen(function*() {
     const changes = planClientRecords(controlLog.cached(), seen, (id) => unreachable.size > 0 || groups.has(id))
     if (changes.length > 0) yield* controlLog.write(changes)
   })
-  yield* leadership.whileLeading(refresh.pipe(
-    // Group sync reports a source whose groups cannot be listed.
-    Effect.catch(({ message }) => Effect.logDebug(`could not check the clients of the source's groups: ${message}`)),
-    Effect.repeat(Schedule.spaced(INTERVAL_MS)),
-    Effect.andThen(Effect.never)
-  ))
+  const purpose = "check the client libraries of the source's groups"
+  const wait = Effect.sleep(INTERVAL_MS)
+  yield* leadership.whileLeading(runCheck(state, { owner: "clients", purpose, check, wait }))
 })

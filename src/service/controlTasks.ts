@@ -1,16 +1,17 @@
 /** The flow's periodic tasks that sync topic configs, ACLs and deletions. Only the leader process runs them. */
-import { Effect, Result } from "effect"
+import { Effect } from "effect"
 import { isDenied } from "../kafka/wire/denied.ts"
 import { copiesAll } from "../sync/acls/aclState.ts"
 import { needsAclSync, syncAcls } from "../sync/acls/aclSync.ts"
-import { type ProtectionReport, protectOwnTopics } from "../sync/acls/protectTopics.ts"
+import { protectOwnTopics } from "../sync/acls/protectTopics.ts"
 import type { CommandFollower } from "../flow/commands/follower.ts"
 import { listOtherRoutes, listUnpredictable } from "../mirror/transforms/routed.ts"
 import { syncDeadLetterRetention } from "../sync/configs/deadLetterRetention.ts"
 import { makeDeleteSync } from "../sync/configs/deletions.ts"
 import { readConfigHistories } from "../sync/configs/configHistory.ts"
 import { syncTopicConfigs } from "../sync/configs/configSync.ts"
-import { type ControlTask, type OnProblems, toFailure } from "../flow/control/tasks.ts"
+import { type ControlTask, toProblem } from "../flow/control/tasks.ts"
+import type { PeriodicCheck } from "../flow/status/periodicCheck.ts"
 import type { ConnectedFlow } from "../topics/connectedFlow.ts"
 import { omitHeartbeats } from "../topics/deadLetterTopic.ts"
 import type { FlowTopics } from "../topics/flowTopics.ts"
@@ -106,25 +107,17 @@ const makeAclTask = (parts: ControlParts): ControlTask => {
   return { name: "acls", intervalMs: flow.control.syncAclsIntervalMs, pass }
 }
 
-/** A failed check is repeated several times within the grace period of its problem, so that only a lasting failure is reported. */
-const PROTECTION_RETRY_MS = 15_000
-
 /** Also runs without the ACL sync. */
-export const watchProtection =
-  (parts: Pick<ControlParts, "clusters" | "config" | "controlLog" | "flow" | "log" | "topics">) =>
-  (onProblems: OnProblems): Effect.Effect<never> =>
-    Effect.gen(function*() {
-      const { flow: { control: { syncAclsIntervalMs } }, log, topics } = parts
-      let open: ProtectionReport["problems"] = []
-      while (true) {
-        const { next } = topics.changed
-        const result = yield* Effect.result(protectOwnTopics(parts, topics.list, log))
-        if (Result.isSuccess(result)) open = result.success.problems
-        yield* onProblems(Result.isSuccess(result) ? open : [...open, toFailure(result.failure)])
-        const waitMs = Result.isSuccess(result) ? syncAclsIntervalMs : Math.min(syncAclsIntervalMs, PROTECTION_RETRY_MS)
-        yield* Effect.raceFirst(Effect.sleep(waitMs), next)
-      }
-    })
+export const makeProtectionCheck = (
+  parts: Pick<ControlParts, "clusters" | "config" | "controlLog" | "flow" | "log" | "topics">
+): PeriodicCheck => ({
+  owner: "protection",
+  check: Effect.suspend(() => protectOwnTopics(parts, parts.topics.list, parts.log)).pipe(
+    Effect.map(({ problems }) => problems.map(toProblem))
+  ),
+  wait: Effect.sleep(parts.flow.control.syncAclsIntervalMs),
+  nextChange: () => parts.topics.changed.next
+})
 
 const makeDeletionTask = (parts: ControlParts): ControlTask => {
   const { clusters, controlLog, flow, follower, log, naming, selectIntact, topics } = parts

@@ -2,11 +2,11 @@
  * One run of a flow: it builds the services (layers.ts), and then runs the lanes (laneSupervisor.ts) beside the background tasks.
  * It ends when it is asked to stop, or fails; flowSupervisor.ts restarts it.
  */
-import { Clock, Deferred, Effect, type Result } from "effect"
+import { Clock, Deferred, Effect } from "effect"
 import { isAboutRefill } from "../checks/guards/refill.ts"
 import { startOf } from "../config/flowStart.ts"
 import type { ResolvedConfig } from "../config/types.ts"
-import { TopicDeleted, type WireError } from "../kafka/wire/errors.ts"
+import { TopicDeleted } from "../kafka/wire/errors.ts"
 import { doneEnd } from "../txn/ledger/positions.ts"
 import type { SharedLedger } from "../txn/ledger/sharedLedger.ts"
 import type { CatchUp } from "./catchUp/catchUp.ts"
@@ -43,7 +43,9 @@ import {
 import { awaitEqualEnds } from "../integrity/equal/equalFlow.ts"
 import { offsetModeOf } from "../config/offsetMode.ts"
 import type { FlowError } from "./errors.ts"
-import { describeForLog, findCause } from "../flow/findings/finding.ts"
+import { describeForLog } from "../flow/findings/finding.ts"
+import { FLOW_ENDS } from "../flow/status/brokerProblems.ts"
+import { runCheck } from "../flow/status/periodicCheck.ts"
 import { makeHiddenTopicCheck, showHiddenTopics } from "./hiddenTopics.ts"
 import { watchIdleness } from "./idleFlow.ts"
 import { rest } from "../util/pace.ts"
@@ -149,29 +151,27 @@ const refreshTopics = Effect.fnUntraced(function*(progress: ProgressTracker) {
   let directions = ""
   // A lane has found a recreated copy, and waits for a refresh.
   let isOverdue = false
-  while (true) {
-    const isWaiting = topics.blocked.length > 0 || isOverdue ||
-      guards.listProblems(() => true).some(isAboutRefill)
-    const due = isWaiting ? Effect.sleep(Math.min(intervalMs, RETRY_MISSING_MS)) : rest(intervalMs)
-    yield* Effect.raceAllFirst([due, needsRefresh.await, follower.until(({ turns }) => turns !== directions)])
+  let hasChanged = false
+  const check = Effect.gen(function*() {
     directions = follower.commands.turns
     isOverdue = needsRefresh.closeUnsafe() || isOverdue
-    const changed: Result.Result<boolean, WireError> = yield* Effect.result(
-      retryAfterDeletion(isOverdue ? topics.refresh : refresh)
-    )
-    isOverdue &&= changed._tag === "Failure"
-    // After a forced promotion the source may stay down, and the flow has nothing to mirror.
-    const errors = changed._tag === "Failure" && !state.isPromoted ? [changed.failure] : []
-    state.problems.report(
-      TOPIC_REFRESH,
-      errors.map((error) => ({ message: `could not refresh the topics: ${error.message}`, cause: findCause(error) }))
-    )
-    if (changed._tag === "Success" && changed.success) {
+    hasChanged = yield* retryAfterDeletion(isOverdue ? topics.refresh : refresh)
+    isOverdue = false
+  })
+  // A lane that cannot subscribe fails the flow, so that step is not part of the check.
+  const wait = Effect.gen(function*() {
+    if (hasChanged) {
+      hasChanged = false
       // A share group skips deleted offsets silently, so a new topic's position is noted before its first fetch.
       if (progress.mode === "share") yield* Effect.ignore(Effect.timeout(observeLag(progress), POSITION_TIMEOUT_MS))
       yield* updateSubscriptions
     }
-  }
+    const isWaiting = topics.blocked.length > 0 || isOverdue || guards.listProblems(() => true).some(isAboutRefill)
+    const due = isWaiting ? Effect.sleep(Math.min(intervalMs, RETRY_MISSING_MS)) : rest(intervalMs)
+    yield* Effect.raceAllFirst([due, needsRefresh.await, follower.until(({ turns }) => turns !== directions)])
+  })
+  const purpose = "refresh the topics"
+  return yield* runCheck(state, { owner: TOPIC_REFRESH, purpose, uses: FLOW_ENDS, check, wait, waitsFirst: true })
 })
 
 /** A member cannot join a group without a topic. */
@@ -249,11 +249,11 @@ const awaitCaughtUp = Effect.fnUntraced(function*(catchUp: CatchUp, progress: Pr
 /** Completes when the flow must end, after the lanes have had shutdown.timeout.ms to finish. */
 const awaitForcedEnd = Effect.gen(function*() {
   const run = yield* Flow
-  const change = watchGuarantee({ ...run, clusters: yield* Clusters, chosen: yield* FlowBinding })
   const { awaitRestart } = yield* OffsetMapping
   yield* Effect.raceAllFirst([
     Deferred.await(run.rebind),
-    Effect.flatMap(Effect.raceFirst(change, awaitRestart), (found) => Deferred.succeed(run.rebind, found))
+    watchGuarantee({ ...run, clusters: yield* Clusters, chosen: yield* FlowBinding }),
+    Effect.flatMap(awaitRestart, (found) => Deferred.succeed(run.rebind, found))
   ])
   yield* Effect.sleep(run.flow.shutdownTimeoutMs)
 })

@@ -2,14 +2,14 @@
  * Chooses a flow's binding and detects when another should replace it. A binding never changes under a running lane: the flow
  * stops cleanly, with no open transaction, and chooses again when it restarts (flowSupervisor.ts).
  */
-import { Effect } from "effect"
+import { Deferred, Effect } from "effect"
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
 import type { BindingCandidate, BindingChoice } from "../txn/binding.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
 import { brokerError, type WireError } from "../kafka/wire/errors.ts"
 import { apiVersions } from "../kafka/wire/messages/apiVersions.ts"
 import { SOFTWARE } from "../kafka/wire/client/apiVersions.ts"
-import { GuaranteeChanged } from "../flow/errors.ts"
+import { GuaranteeChanged, type RestartRequested } from "../flow/errors.ts"
 import type { ConnectedFlow } from "../topics/connectedFlow.ts"
 import type { FlowHandle } from "./flowHandle.ts"
 import { type BindingHooks, chooseGuarantee, noopHooks, reasonsOf } from "./bindings.ts"
@@ -19,10 +19,10 @@ import { claimInstance } from "./instanceId.ts"
 import type { Log } from "../util/log.ts"
 import { partitionName } from "../kafka/wire/partitionName.ts"
 import { aboutTopic, describeForLog } from "../flow/findings/finding.ts"
-import { BROKER_RESTART_MS } from "../flow/status/brokerProblems.ts"
+import { BROKER_RESTART_MS, FLOW_ENDS } from "../flow/status/brokerProblems.ts"
 import { GATHER_MS } from "../flow/status/flowState.ts"
 import type { ProblemOwner } from "../flow/status/problems.ts"
-import { rest } from "../util/pace.ts"
+import { runCheck } from "../flow/status/periodicCheck.ts"
 
 export interface ChosenBinding {
   readonly candidate: BindingCandidate
@@ -60,12 +60,8 @@ const fetchFeatures = Effect.fnUntraced(function*(cluster: Cluster): Effect.fn.R
   return levels.toSorted().join(" ")
 })
 
-/** The features of source and target. Null if either is unreachable. */
-const fetchBothFeatures = ({ source, target }: FlowClusters): Effect.Effect<string | null> =>
-  Effect.all([fetchFeatures(source), fetchFeatures(target)]).pipe(
-    Effect.map((both) => both.join(" / ")),
-    Effect.catch(() => Effect.succeed(null))
-  )
+const fetchBothFeatures = ({ source, target }: FlowClusters): Effect.Effect<string, WireError> =>
+  Effect.map(Effect.all([fetchFeatures(source), fetchFeatures(target)]), (both) => both.join(" / "))
 
 /** A partition accepts no record while its leader restarts or changes, and the producer gets past that by itself. */
 const TARGET_PARTITIONS: ProblemOwner = {
@@ -91,7 +87,7 @@ export const openGuarantee = Effect.fnUntraced(function*(
   log: Log
 ) {
   const { flow, state } = handle
-  const features = yield* fetchBothFeatures(clusters)
+  const features = yield* Effect.orElseSucceed(fetchBothFeatures(clusters), () => null)
   const instance = yield* claimInstance(flow.name, config.instanceId)
   const cause = { cluster: "target" }
   const hooks: BindingHooks = {
@@ -135,6 +131,8 @@ const chooseAgain = (
   )
 
 export interface GuaranteeWatchOptions extends Pick<ConnectedFlow, "config" | "flow" | "clusters"> {
+  readonly rebind: Deferred.Deferred<GuaranteeChanged | RestartRequested>
+  readonly state: FlowHandle["state"]
   readonly ledgerMemory: FlowHandle["ledgerMemory"]
   readonly chosen: ChosenBinding
   readonly log: Log
@@ -155,35 +153,30 @@ const detectChange = (flow: ResolvedFlow, chosen: ChosenBinding, now: BindingCho
   })
 }
 
-/**
- * Polls both clusters' features at the flow's refresh interval. Completes when another binding should be used, or when none of the
- * allowed bindings is available any more.
- */
-export const watchGuarantee = (options: GuaranteeWatchOptions): Effect.Effect<GuaranteeChanged> =>
-  Effect.gen(function*() {
-    const { chosen, clusters, flow, log } = options
-    let before = chosen.features
-    let sinceMs = 0
-    while (true) {
-      yield* rest(flow.refreshTopicsIntervalMs)
-      sinceMs += flow.refreshTopicsIntervalMs
-      const now = yield* fetchBothFeatures(clusters)
-      const differs = now !== null && before !== null && now !== before
-      if (now !== null) before = now
-      if (!differs && !(chosen.improvable && sinceMs >= RECHECK_MS)) continue
-      sinceMs = 0
-      const choice = yield* chooseAgain(options)
-      // "No binding is available" counts only after a feature change. Otherwise a cluster may just be unreachable.
-      const change = choice === null || (choice.candidate === null && !differs)
-        ? null
-        : detectChange(flow, chosen, choice)
-      if (change !== null) return change
-      if (differs) {
-        const reasons = choice === null ? "" : formatReasons(choice)
-        log(
-          "info",
-          `cluster features changed to ${now}; the flow keeps ${describeBinding(chosen.candidate.name)}${reasons}`
-        )
-      }
+/** Polls both clusters' features, and completes `rebind` when another binding should be used, or none is available any more. */
+export const watchGuarantee = (options: GuaranteeWatchOptions): Effect.Effect<never> => {
+  const { chosen, clusters, flow, log, rebind, state } = options
+  const wait = flow.refreshTopicsIntervalMs
+  let before = chosen.features
+  let sinceMs = 0
+  const check = Effect.gen(function*() {
+    sinceMs += wait
+    const now = yield* fetchBothFeatures(clusters)
+    const differs = before !== null && now !== before
+    before = now
+    if (!differs && !(chosen.improvable && sinceMs >= RECHECK_MS)) return
+    sinceMs = 0
+    const choice = yield* chooseAgain(options)
+    // "No binding is available" counts only after a feature change. Otherwise a cluster may just be unreachable.
+    const change = choice === null || (choice.candidate === null && !differs)
+      ? null
+      : detectChange(flow, chosen, choice)
+    if (change !== null) yield* Deferred.succeed(rebind, change)
+    else if (differs) {
+      const kept = describeBinding(chosen.candidate.name) + (choice === null ? "" : formatReasons(choice))
+      log("info", `cluster features changed to ${now}; the flow keeps ${kept}`)
     }
   })
+  const purpose = "read the clusters' features"
+  return runCheck(state, { owner: "features", purpose, uses: FLOW_ENDS, check, wait, waitsFirst: true })
+}

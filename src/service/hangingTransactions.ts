@@ -13,9 +13,9 @@ import { type EndOffsets, pollEndOffsets } from "../kafka/admin/endOffsets.ts"
 import { toTopicLogs } from "../kafka/admin/listOffsets.ts"
 import { offsetsTopicName } from "../offsets/offsetsTopic.ts"
 import { OpenTransactions } from "../progress/lag/openTransactions.ts"
-import type { OnProblems } from "../flow/control/tasks.ts"
+import type { FlowState } from "../flow/status/flowState.ts"
+import { runCheck } from "../flow/status/periodicCheck.ts"
 import type { Log } from "../util/log.ts"
-import { repeatAfterRest } from "../util/pace.ts"
 
 export interface HangingWatchOptions {
   readonly target: Cluster
@@ -24,7 +24,7 @@ export interface HangingWatchOptions {
   /** The flow's target topics and their partition counts. The ledger and offset-map topics are always watched. */
   readonly written: () => ReadonlyMap<string, number>
   readonly log: Log
-  readonly onProblems?: OnProblems
+  readonly state: FlowState
 }
 
 const POLL_MS = 5_000
@@ -35,14 +35,14 @@ const POLL_MS = 5_000
 const STALL_TIMEOUT_MS = 15_000
 
 export const watchHangingTransactions = (options: HangingWatchOptions): Effect.Effect<never> => {
-  const { flow, ledger, log, onProblems = () => Effect.void, target, written } = options
+  const { flow, ledger, log, state, target, written } = options
   const watch = new OpenTransactions(STALL_TIMEOUT_MS)
   const purpose = `left-behind-${flow}`
   /** A transaction that cannot be ended is found by every poll, but logged only once. */
   const changes = new LogOnChange(log)
   const logOnce: Log = (level, message) => changes.report(message, level, message)
   let before: EndOffsets | null = null
-  const poll = Effect.gen(function*() {
+  const check = Effect.gen(function*() {
     const logs = new Map([...written(), [ledger.topic.name, 1], [offsetsTopicName(flow), 1]])
     const { ends } = yield* pollEndOffsets(target, toTopicLogs(logs), { before, committed: true })
     before = ends
@@ -62,14 +62,17 @@ export const watchHangingTransactions = (options: HangingWatchOptions): Effect.E
       isOrphaned: ({ partition, start, topic }) => start < (stuck.get(partitionName(topic, partition)) ?? 0),
       log: logOnce
     }, stalledPartitions)
-    return [...stuck.keys()].map((name) =>
-      `an open transaction keeps read_committed consumers of ${name} on "${target.name}" from reading on. Find it with kafka-transactions.sh describe-producers`
-    )
+    return [...stuck.keys()].map((name) => ({
+      message:
+        `an open transaction keeps read_committed consumers of ${name} on "${target.name}" from reading on. Find it with kafka-transactions.sh describe-producers`
+    }))
   })
-  // The target is unreachable or an ACL is missing. The next poll tries again.
-  const pollAndReport = poll.pipe(
-    Effect.catch(({ message }) => Effect.succeed([`could not check the target for hanging transactions: ${message}`])),
-    Effect.flatMap(onProblems)
-  )
-  return Effect.ensuring(repeatAfterRest(pollAndReport, POLL_MS), target.release(purpose))
+  return runCheck(state, {
+    owner: "target-transactions",
+    purpose: "check the target for hanging transactions",
+    uses: ["target"],
+    check,
+    wait: POLL_MS,
+    waitsFirst: true
+  }).pipe(Effect.ensuring(target.release(purpose)))
 }

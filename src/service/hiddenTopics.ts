@@ -3,6 +3,7 @@ import { Clock, Effect } from "effect"
 import { judgeForFlow } from "../checks/failover/readiness.ts"
 import { applyCheck, readVerdict, toFailoverStatus } from "../checks/failover/readiness/readinessVerdict.ts"
 import { reportUnlisted } from "../checks/failover/unlistedTopics.ts"
+import { runCheck } from "../flow/status/periodicCheck.ts"
 import type { FailoverStatus } from "../metrics/failoverStatus.ts"
 import { findHiddenTopics } from "../progress/lag/hiddenTopics.ts"
 import { Clusters, Control, Flow } from "./services.ts"
@@ -38,10 +39,8 @@ export const showHiddenTopics = Effect.gen(function*() {
     const check = { atMs, findings: judgeForFlow(flow, hidden), locations: stored.locations }
     publish(hidden.length === 0 ? null : toFailoverStatus(applyCheck(stored, check, false), atMs))
   })
-  // The refresh of the topics reports a source that does not respond.
-  return yield* Effect.ignore(show).pipe(
-    Effect.andThen(Effect.sleep(INTERVAL_MS)),
-    Effect.forever,
-    Effect.ensuring(Effect.sync(() => publish(null)))
-  )
+  const purpose = "check the source for hidden topics"
+  const wait = Effect.sleep(INTERVAL_MS)
+  const checks = runCheck(state, { owner: "hidden topics", purpose, uses: ["source"], check: show, wait })
+  return yield* Effect.ensuring(checks, Effect.sync(() => publish(null)))
 })

@@ -6,29 +6,27 @@
  * file: `whileLeading` starts a task when the process becomes the leader, and interrupts it when that ends.
  */
 import { Effect } from "effect"
-import { type ControlTask, runChecks, runTasks } from "../flow/control/tasks.ts"
+import { type ControlTask, runTasks } from "../flow/control/tasks.ts"
+import { runCheck } from "../flow/status/periodicCheck.ts"
 import { watchHangingTransactions } from "./hangingTransactions.ts"
 import { listOtherRoutes } from "../mirror/transforms/routed.ts"
-import { watchTombstones } from "../sync/configs/tombstones.ts"
+import { makeTombstoneWatch } from "../sync/configs/tombstones.ts"
 import { watchClients } from "./clientWatch.ts"
-import { makeControlTasks, watchProtection } from "./controlTasks.ts"
+import { makeControlTasks, makeProtectionCheck } from "./controlTasks.ts"
 import { watchReadiness } from "./readinessTask.ts"
 import { Clusters, Control, Flow, Ledger, OffsetMapping, Routing, Topics, Truncations } from "./services.ts"
 import { CONTROL_TOPIC } from "../checks/failover/readiness/serviceFindings.ts"
-import { REPAIR_TASK } from "../progress/repair/repairs.ts"
 import { makeEqualLogCheck } from "../integrity/equal/sourceHistory.ts"
 import { toSelectIntact } from "../integrity/truncation/intactLogs.ts"
-import { rest } from "../util/pace.ts"
 
 const CONTROL_TOPIC_CHECK_MS = 5_000
 
 /** Keeps a control topic that the target rejects in the status and the metrics of each process that it affects. */
-const reportControlTopic = Effect.gen(function*() {
+const checkControlTopic = Effect.gen(function*() {
   const reason = (yield* Control).controlLog.problem()
   const message = `commands such as pause and skip cannot reach the flow: ${reason}`
-  const { state } = yield* Flow
-  state.problems.report(CONTROL_TOPIC, reason === null ? [] : [{ message, cause: { cluster: "target" } }])
-}).pipe(Effect.andThen(rest(CONTROL_TOPIC_CHECK_MS)), Effect.forever)
+  return reason === null ? [] : [{ message, cause: { cluster: "target" } }]
+})
 
 export const runLeaderTasks = Effect.gen(function*() {
   const run = yield* Flow
@@ -53,37 +51,17 @@ export const runLeaderTasks = Effect.gen(function*() {
   yield* Effect.all([
     syncTasks.length === 0 ? Effect.void : leadership.whileLeading(runAll(syncTasks)),
     tasks.length === 0 ? Effect.void : leadership.whileLeading(Effect.ensuring(runAll(tasks), clearGroupMetrics)),
-    leadership.whileLeading(
-      runChecks(
-        "tombstones",
-        state,
-        (onProblems) => watchTombstones({ ...run, clusters, controlLog }, () => topics.list, onProblems)
-      )
-    ),
-    leadership.whileLeading(
-      runChecks("protection", state, watchProtection({ ...run, clusters, controlLog, topics }))
-    ),
+    leadership.whileLeading(runCheck(state, makeTombstoneWatch({ ...run, clusters, controlLog }, () => topics.list))),
+    leadership.whileLeading(runCheck(state, makeProtectionCheck({ ...run, clusters, controlLog, topics }))),
     watchReadiness,
     watchClients,
-    reportControlTopic,
-    repairs === null ? Effect.void : runChecks(
-      REPAIR_TASK,
-      state,
-      // A promoted topic is not repaired, and its source may stay down.
-      (onProblems) => repairs.watchProblems((problems) => onProblems(state.isPromoted ? [] : problems))
-    ),
+    runCheck(state, { owner: CONTROL_TOPIC, check: checkControlTopic, wait: CONTROL_TOPIC_CHECK_MS }),
+    repairs === null ? Effect.void : runCheck(state, repairs.makeReport(() => state.isPromoted)),
     ledger === null
       ? Effect.void
       : leadership.whileLeading(takeOvers.takeOverFromDeparted(() => ledger.reader.state().bypass !== null)),
     ledger === null
       ? Effect.void
-      : leadership.whileLeading(
-        runChecks(
-          "target-transactions",
-          state,
-          (onProblems) =>
-            watchHangingTransactions({ target: clusters.target, flow: flow.name, ledger, written, log, onProblems })
-        )
-      )
+      : leadership.whileLeading(watchHangingTransactions({ ...clusters, flow: flow.name, ledger, written, log, state }))
   ], { concurrency: "unbounded", discard: true })
 })

@@ -9,7 +9,7 @@ import type { FlowProblem } from "../flow/status/problems.ts"
 import { adviseOnNewTarget } from "../topics/freshStart.ts"
 import { assertSameSource, findOtherSource } from "../topics/sourceCluster.ts"
 import { Clusters, Control, Flow } from "./services.ts"
-import { repeatAfterRest } from "../util/pace.ts"
+import { runCheck } from "../flow/status/periodicCheck.ts"
 
 const INTERVAL_MS = 5_000
 
@@ -34,9 +34,9 @@ const describeReplacement = Effect.fnUntraced(function*(end: FlowEnd, id: string
 })
 
 const watchCluster = Effect.fnUntraced(function*(end: FlowEnd) {
-  const { problems } = (yield* Flow).state
+  const { state } = yield* Flow
   const cluster = (yield* Clusters)[end]
-  const report = (found: ReadonlyArray<FlowProblem>) => problems.report(REPLACED_CLUSTER, found, end)
+  const report = (found: ReadonlyArray<FlowProblem>) => state.problems.report(REPLACED_CLUSTER, found, end)
   // The description reads the end offsets of all target topics, so it is made once for each id.
   const described = new Map<string, FlowProblem>()
   const check = Effect.gen(function*() {
@@ -46,9 +46,9 @@ const watchCluster = Effect.fnUntraced(function*(end: FlowEnd) {
     described.set(id, problem)
     report([problem])
   })
-  // Only a request to the target can fail. That outage has its own report, and the next check tries again.
-  const checks = repeatAfterRest(Effect.ignore(check), INTERVAL_MS)
-  return yield* Effect.ensuring(checks, Effect.sync(() => problems.withdraw(REPLACED_CLUSTER)))
+  const purpose = `examine the cluster that has replaced the ${end}`
+  const checks = runCheck(state, { owner: `${end} cluster`, purpose, check, wait: INTERVAL_MS, waitsFirst: true })
+  return yield* Effect.ensuring(checks, Effect.sync(() => state.problems.withdraw(REPLACED_CLUSTER)))
 })
 
 /**

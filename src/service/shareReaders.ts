@@ -1,6 +1,7 @@
 /** Polls the applications' share groups for the lanes. Each process polls by itself, so that it knows before its first write. */
 import { Deferred, Effect } from "effect"
 import type { FlowProblem, ProblemOwner } from "../flow/status/problems.ts"
+import { runCheck } from "../flow/status/periodicCheck.ts"
 import { type ClusterRole, ShareReaders } from "../sync/groups/shareReaders.ts"
 import { Clusters, Control, Flow, Topics } from "./services.ts"
 import { rest } from "../util/pace.ts"
@@ -44,18 +45,17 @@ export const watchShareReaders = Effect.gen(function*() {
     )
     return tried
   })
-  const report = Effect.sync(() => {
+  const check = Effect.sync(() => {
     const backlogs = state.partitions.values().flatMap(({ lag, partition, position, topic }) =>
       lag === null || position === null ? [] : [{ topic, partition, position, end: position + lag }]
     )
     const unread = [...readers.unread].map(([role, reason]) => reportUnread(flow[role], reason))
     // With an id, a group is logged once, although its message changes as each topic catches up.
     const slowing = readers.findSlowingGroups(backlogs).map((finding) => ({ ...finding, id: finding.subject.name }))
-    state.problems.report(OWNER, [...unread, ...slowing])
+    return [...unread, ...slowing]
   })
   const firstTries = yield* Effect.forEach(readers.roles, watch)
-  yield* Effect.addFinalizer(() => Effect.sync(() => state.problems.withdraw(OWNER)))
-  yield* Effect.forkScoped(Effect.forever(Effect.andThen(report, rest(CHECK_MS))))
+  yield* Effect.forkScoped(runCheck(state, { owner: OWNER, check, wait: CHECK_MS }))
   const awaitFirstResult = Effect.forEach(firstTries, Deferred.await).pipe(
     Effect.timeoutOption(FIRST_RESULT_TIMEOUT_MS),
     Effect.asVoid

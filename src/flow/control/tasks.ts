@@ -10,7 +10,7 @@ import type { TaskAge } from "../status/taskAges.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
 import { failAfter, type TimedOut } from "../../util/timeout.ts"
 import type { Unavailable } from "../errors.ts"
-import { findCause } from "../findings/finding.ts"
+import { runCheck, toFailure } from "../status/periodicCheck.ts"
 import type { FlowProblem, ProblemOwner } from "../status/problems.ts"
 
 /** A plain string is a cause of its own. */
@@ -45,9 +45,7 @@ export interface TaskPorts {
 
 const EMPTY_REPORT: TaskReport = { changed: 0, problems: [], notes: [] }
 
-const toProblem = (message: TaskMessage): FlowProblem => typeof message === "string" ? { message } : message
-
-export const toFailure = (error: TaskError): FlowProblem => ({ message: error.message, cause: findCause(error) })
+export const toProblem = (message: TaskMessage): FlowProblem => typeof message === "string" ? { message } : message
 
 export const toTaskOwner = (name: string): ProblemOwner => ({
   name,
@@ -84,49 +82,26 @@ const runPass = Effect.fnUntraced(function*(task: ControlTask, age: TaskAge) {
   return report
 })
 
-const runTask = (task: ControlTask, { changed, onPass, state }: TaskPorts): Effect.Effect<never> =>
-  Effect.gen(function*() {
-    const owner = toTaskOwner(task.name)
-    const age = state.taskAges.add(task.name, task.intervalMs, yield* Clock.currentTimeMillis)
-    while (true) {
-      const { next } = changed
-      const report = yield* reportFailure(runPass(task, age))
-      const notes = report.notes.map((note) => ({ ...toProblem(note), severity: "note" } as const))
-      state.problems.report(owner, [...report.problems.map(toProblem), ...notes])
+const runTask = Effect.fnUntraced(function*(task: ControlTask, { changed, onPass, state }: TaskPorts) {
+  const age = state.taskAges.add(task.name, task.intervalMs, yield* Clock.currentTimeMillis)
+  const afterPause = (wait: Effect.Effect<void>) => Effect.delay(wait, Math.min(MIN_PAUSE_MS, task.intervalMs))
+  const chooseWaitMs = (): number => age.failure === null ? task.intervalMs : Math.min(task.intervalMs, RETRY_MS)
+  const check = runPass(task, age).pipe(
+    Effect.tapError(() => Effect.sync(() => onPass(task.name, 0))),
+    Effect.map((report) => {
       onPass(task.name, report.changed)
-      yield* Effect.sleep(Math.min(MIN_PAUSE_MS, task.intervalMs))
-      const waitMs = age.failure === null ? task.intervalMs : Math.min(task.intervalMs, RETRY_MS)
-      yield* Effect.raceFirst(Effect.sleep(waitMs), next)
-    }
-  })
+      const notes = report.notes.map((note) => ({ ...toProblem(note), severity: "note" } as const))
+      return [...report.problems.map(toProblem), ...notes]
+    })
+  )
+  return yield* runCheck(state, {
+    owner: toTaskOwner(task.name),
+    check,
+    wait: Effect.suspend(() => afterPause(Effect.sleep(chooseWaitMs()))),
+    nextChange: () => afterPause(changed.next)
+  }).pipe(Effect.ensuring(Effect.sync(() => state.taskAges.remove(task.name))))
+})
 
 /** Runs until interrupted, when another process takes over the tasks. */
 export const runTasks = (tasks: ReadonlyArray<ControlTask>, ports: TaskPorts): Effect.Effect<never> =>
-  Effect.forEach(tasks, (task) => runTask(task, ports), { concurrency: "unbounded", discard: true }).pipe(
-    Effect.andThen(Effect.never),
-    Effect.ensuring(Effect.sync(() => {
-      for (const { name } of tasks) {
-        ports.state.problems.withdraw(toTaskOwner(name))
-        ports.state.taskAges.remove(name)
-      }
-    }))
-  )
-
-/** A check fails briefly whenever a partition gets another leader. */
-const CHECK_GRACE_MS = 60_000
-
-/** Takes the result of each check. */
-export type OnProblems = (problems: ReadonlyArray<TaskMessage>) => Effect.Effect<void>
-
-/** Runs a loop of checks, which /status lists as a task once one of its problems has lasted for a minute. */
-export const runChecks = (
-  name: string,
-  { problems }: FlowState,
-  watch: (onProblems: OnProblems) => Effect.Effect<never>
-): Effect.Effect<never> => {
-  const owner: ProblemOwner = { name, shownAs: "task", graceMs: CHECK_GRACE_MS }
-  return Effect.ensuring(
-    watch((found) => Effect.sync(() => problems.report(owner, found.map(toProblem)))),
-    Effect.sync(() => problems.withdraw(owner))
-  )
-}
+  Effect.andThen(Effect.forEach(tasks, (task) => runTask(task, ports), { concurrency: "unbounded" }), Effect.never)

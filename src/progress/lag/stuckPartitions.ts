@@ -30,7 +30,7 @@ import { poll } from "../../kafka/wire/poll.ts"
 import { failAfter } from "../../util/timeout.ts"
 import { plainError } from "../../util/plainError.ts"
 import type { ProblemOwner } from "../../flow/status/problems.ts"
-import { repeatAfterRest } from "../../util/pace.ts"
+import { runCheck } from "../../flow/status/periodicCheck.ts"
 
 export interface StuckPartitionsOptions
   extends Pick<SourceMonitor, "cluster" | "committed" | "groupId" | "log" | "state">
@@ -213,7 +213,14 @@ export class StuckPartitions {
   }
 
   get watch(): Effect.Effect<never> {
-    return repeatAfterRest(Effect.ignore(this.#check), CHECK_MS)
+    return runCheck(this.#options.state, {
+      owner: "stalled partitions",
+      purpose: "check why the share group's partitions are stalled",
+      uses: ["source"],
+      check: this.#check,
+      wait: CHECK_MS,
+      waitsFirst: true
+    })
   }
 
   /** Returns false while the group has members. */

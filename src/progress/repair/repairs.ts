@@ -27,11 +27,10 @@ import type { CopyUnit } from "../../mirror/copy/copyUnit.ts"
 import type { Delivery, Ordering, AckSummary, OffsetAck, Source } from "../../mirror/sources/delivery.ts"
 import type { LaneEvents } from "../../mirror/laneEvents.ts"
 import { fetchHole, isOverdue, isRepair } from "../../mirror/sources/fetchHole.ts"
-import type { OnProblems } from "../../flow/control/tasks.ts"
+import type { PeriodicCheck } from "../../flow/status/periodicCheck.ts"
 import { findHoles } from "./holes.ts"
 import type { Log } from "../../util/log.ts"
 import { findReportedEnd, planReportedEnd } from "../../flow/state/repair.ts"
-import { repeatAfterRest } from "../../util/pace.ts"
 
 /** The current state of a source partition in the share group and in the log. */
 export interface RepairPartitionState extends SourcePartition {
@@ -174,9 +173,11 @@ export class Repairs {
     }
   })
 
-  /** Passes on what the last check could not do, every few seconds. */
-  readonly watchProblems = (onProblems: OnProblems): Effect.Effect<never> =>
-    repeatAfterRest(Effect.suspend(() => onProblems(this.#problems)), REPORT_INTERVAL_MS)
+  /** Reports what the last check could not do. A promoted topic is not repaired, and its source may stay down. */
+  makeReport(isPromoted: () => boolean): PeriodicCheck {
+    const check = Effect.sync(() => isPromoted() ? [] : this.#problems.map((message) => ({ message })))
+    return { owner: REPAIR_TASK, check, wait: REPORT_INTERVAL_MS, waitsFirst: true }
+  }
 
   /** Records the result of a delivery. Its partition is checked again once all its offsets have a result. */
   readonly acknowledge = (delivery: Delivery, acks: ReadonlyArray<OffsetAck>): AckSummary => {

@@ -20,14 +20,13 @@ import { partitionNames } from "../../kafka/wire/partitionName.ts"
 import { readCommands } from "../../flow/state/flowCommands.ts"
 import type { ControlRecords } from "../../flow/control/recordKind.ts"
 import type { FlowState } from "../../flow/status/flowState.ts"
-import type { OnProblems } from "../../flow/control/tasks.ts"
+import type { PeriodicCheck } from "../../flow/status/periodicCheck.ts"
 import type { ConnectedFlow } from "../../topics/connectedFlow.ts"
 import type { MirroredTopic } from "../../topics/selectTopics.ts"
 import { CLEANUP_POLICY } from "../../topics/topicLimits.ts"
 import { loopsBack, mayWriteTo } from "../../topics/topology.ts"
 import { countTurns, findEarlierRecords } from "./configHistory.ts"
 import { findTombstoneCheck, planTombstoneCheck, type TombstoneCheck } from "../../flow/state/comparisons.ts"
-import { rest } from "../../util/pace.ts"
 
 export interface CompactedTopic extends MirroredTopic {
   /** delete.retention.ms. */
@@ -147,11 +146,10 @@ const isMirrored = (state: FlowState, { ends, partitions, source }: CompactedTop
   partitionNames(source, partitions).every((name, n) => (state.partitions.get(name)?.position ?? 0) >= (ends[n] ?? 0))
 
 /** Renews the checks while the flow keeps up. Only the leader runs this. */
-export const watchTombstones = (
+export const makeTombstoneWatch = (
   parts: KeyedFlow & Pick<ConnectedFlow, "controlLog"> & { readonly state: FlowState },
-  listTopics: () => ReadonlyArray<MirroredTopic>,
-  onProblems: OnProblems
-): Effect.Effect<never> => {
+  listTopics: () => ReadonlyArray<MirroredTopic>
+): PeriodicCheck => {
   const { controlLog, state } = parts
   /** By topic: the end offsets that the flow must pass next. */
   const samples = new Map<string, CompactedTopic>()
@@ -167,19 +165,14 @@ export const watchTombstones = (
     samples.set(topic.source, isPassed ? topic : sample)
     return isPassed ? renewCheck(topic, sample) : null
   }
-  const pass = Effect.gen(function*() {
+  const check = Effect.gen(function*() {
     const { stateOf } = readCommands(controlLog.cached())
     const mirroring = listTopics().filter(({ source }) => stateOf(source) === "mirroring")
     const topics = yield* readCompactedTopics(parts, controlLog.cached(), mirroring)
     yield* controlLog.write(topics.flatMap((topic) => {
-      const check = advance(topic)
-      return check === null ? [] : [planTombstoneCheck(topic.source, check)]
+      const next = advance(topic)
+      return next === null ? [] : [planTombstoneCheck(topic.source, next)]
     }))
   })
-  return pass.pipe(
-    Effect.match({ onSuccess: () => [], onFailure: ({ message }) => [`could not track the tombstones: ${message}`] }),
-    Effect.flatMap(onProblems),
-    Effect.andThen(rest(WATCH_INTERVAL_MS)),
-    Effect.forever
-  )
+  return { owner: "tombstones", purpose: "track the tombstones", check, wait: WATCH_INTERVAL_MS }
 }

@@ -4,7 +4,7 @@ import { Effect, Fiber } from "effect"
 import { TestClock } from "effect/testing"
 import { makeEmbedded } from "../../../kit/embedded/embedded.ts"
 import { makeRepairs, type RepairPartitionState } from "../../../../src/progress/repair/repairs.ts"
-import { runChecks } from "../../../../src/flow/control/tasks.ts"
+import { runCheck } from "../../../../src/flow/status/periodicCheck.ts"
 import { ProtocolError } from "../../../../src/kafka/wire/protocol/bytes.ts"
 import type { PartitionLedgerState } from "../../../../src/txn/ledger/positions.ts"
 import { findTask, watchFlowState } from "../../flow/status/flowStates.ts"
@@ -130,7 +130,7 @@ it.effect("a check that keeps failing or is paused is shown after a minute, unti
       onRepaired: () => {},
       log: () => {}
     })
-    yield* Effect.forkScoped(runChecks("repair", state, repairs.watchProblems))
+    yield* Effect.forkScoped(runCheck(state, repairs.makeReport(() => false)))
     const after = (ms: number) =>
       Effect.map(TestClock.adjust(ms), () => [findTask(state, "repair")?.state, counts.at(-1) ?? 0, lines.length])
     yield* Effect.forkScoped(repairs.run)

@@ -2,10 +2,11 @@
  * Transactions whose markers the broker omitted (KAFKA-20734). The next transaction must not commit aborted records or abort
  * committed ones, and consumers must not wait forever.
  */
-import { assert, describe, it } from "@effect/vitest"
+import { assert, describe, it, vi } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
 import { TestClock } from "effect/testing"
 import { watchHangingTransactions } from "../../../../src/service/hangingTransactions.ts"
+import { makeFlowState } from "../../flow/status/flowStates.ts"
 import { defaultProducerSettings } from "../../../../src/txn/producer/producerSettings.ts"
 import { makeTransactionalProducer } from "../../../../src/txn/producer/transactionalProducer.ts"
 import { describeProducers } from "../../../../src/kafka/wire/messages/describeProducers.ts"
@@ -168,6 +169,7 @@ describe("an omitted marker", () => {
           const watch = watchHangingTransactions({
             target: yield* target.cluster("watch"),
             flow: FLOW,
+            state: makeFlowState(),
             ledger: worker,
             written: () => new Map([[OUT, 1]]),
             log: (_level, line) => void lines.push(line)
@@ -197,20 +199,23 @@ describe("an omitted marker", () => {
         return isOther === (errorCode === FORBIDDEN) ? refused(request, errorCode) : null
       }
       const moved = target.control(writeTxnMarkers, refuse(NOT_LEADER))
+      const state = makeFlowState()
+      const report = vi.spyOn(state.problems, "report")
       const forbidden = target.control(writeTxnMarkers, refuse(FORBIDDEN))
       yield* Effect.forkScoped(watchHangingTransactions({
         target: yield* target.cluster("watch"),
         flow: FLOW,
         ledger: worker,
         written: () => new Map([[OTHER, 1], [OUT, 1]]),
-        onProblems: (problems) => Effect.sync(() => void lines.push(...problems)),
+        state,
         log: (_level, line) => void lines.push(line)
       }))
       for (let n = 0; n < 100 && typeof seen(target) === "string"; n++) yield* TestClock.adjust(500)
       assert.isTrue(moved.used && forbidden.used)
       assert.deepStrictEqual(seen(target), ["v1"], lines.join("\n"))
       assert.match(lines.join("\n"), /east.payments-0.*it was committed, but onceover could not write the marker/)
-      assert.match(lines.join("\n"), /an open transaction keeps read_committed consumers of east.payments-0/)
+      const reported = report.mock.calls.flatMap(([, problems]) => problems.map(({ message }) => message))
+      assert.match(reported.join("\n"), /an open transaction keeps read_committed consumers of east.payments-0/)
     })))
 
   it.effect("is not written for a lane that wrote it itself just before it was fenced", () =>
@@ -233,6 +238,7 @@ describe("an omitted marker", () => {
       yield* Effect.forkScoped(watchHangingTransactions({
         target: yield* target.cluster("watch"),
         flow: FLOW,
+        state: makeFlowState(),
         ledger: worker,
         written: () => new Map([[OUT, 1]]),
         log: () => {}
@@ -261,6 +267,7 @@ describe("an omitted marker", () => {
       yield* Effect.forkScoped(watchHangingTransactions({
         target: yield* target.cluster("watch"),
         flow: FLOW,
+        state: makeFlowState(),
         ledger: worker,
         written: () => {
           looks++
