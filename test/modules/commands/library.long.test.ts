@@ -1,7 +1,7 @@
 /** The library's calls, and `verify --topic`, on the file that `init` writes. */
 import { inVirtualTime } from "../../kit/virtualTime.ts"
 import { assert, describe, it } from "@effect/vitest"
-import { Effect, Layer } from "effect"
+import { Effect } from "effect"
 import * as library from "../../../src/index.ts"
 import { makeRecoveryWorld } from "./recoveryWorld.ts"
 
@@ -108,21 +108,6 @@ describe("a library call", () => {
       }))
   }
 })
-
-it("a flow finds the transforms of two layers that are merged", () =>
-  inVirtualTime(Effect.gen(function*() {
-    const world = yield* makeRecoveryWorld([], {
-      transforms: ["first", "second"],
-      "transforms.first.type": "provided",
-      "transforms.second.type": "provided"
-    })
-    const calls: Array<string> = []
-    const [first, second] = ["first", "second"].map((name) =>
-      library.provideTransforms({ [name]: (record) => (calls.push(name), record) })
-    )
-    yield* Effect.provide(world.catchUp, Layer.merge(first!, second!))
-    assert.deepStrictEqual(calls.toSorted(), ["first", "first", "first", "second", "second", "second"])
-  })))
 
 it("verify --topic compares the named topics, adds to --topics, and refuses a topic that no flow mirrors", () =>
   inVirtualTime(Effect.gen(function*() {

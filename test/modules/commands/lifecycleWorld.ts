@@ -10,6 +10,17 @@ import { makeFlowWorld } from "../service/flowWorld.ts"
 import { hasRead, onTarget } from "../service/worldGroups.ts"
 import { promoteService } from "../../kit/reports.ts"
 
+/** For `others`. It mirrors "clicks", which the test creates. */
+export const SECOND_FLOW = {
+  name: "second",
+  source: "east",
+  target: "west",
+  topics: ["clicks"],
+  "group.id": "second",
+  "tasks.max": 1,
+  "replication.factor": 1
+}
+
 /** "orders" has a, b and c, which group "app" has read. Nothing runs yet. */
 export const makeLifecycleWorld = (flow: Plain = {}, others: ReadonlyArray<Plain> = []) =>
   Effect.gen(function*() {

@@ -7,6 +7,7 @@ import { planGrants } from "../../../src/commands/check/printAcls.ts"
 import { startService } from "../../../src/service/service.ts"
 import { loopsBack } from "../../../src/topics/topology.ts"
 import type { Plain } from "../../kit/configFile.ts"
+import { makeLifecycleWorld } from "../commands/lifecycleWorld.ts"
 import { type FlowWorld, makeFlowWorld } from "../service/flowWorld.ts"
 import { makeAccessWorld } from "../sync/acls/accessWorld.ts"
 import { hasRead, onTarget } from "../service/worldGroups.ts"
@@ -33,9 +34,8 @@ const QUIET = Effect.provide(Logger.layer([]))
 
 /** Group "app" has read one of three records of "orders", and waits in the empty topic "refunds". */
 const makeWorld = Effect.fnUntraced(function*(flow: Plain) {
-  const world = yield* makeFlowWorld({ "group.protocol": "consumer", ...flow })
-  for (const topic of ["orders", "refunds"]) world.east.createTopic(topic)
-  world.append("orders", 0, "a", "b", "c")
+  const world = yield* makeLifecycleWorld({ "replication.policy": "default", "group.protocol": "consumer", ...flow })
+  world.east.createTopic("refunds")
   yield* hasRead(world, "app", "orders", 1)
   yield* hasRead(world, "app", "refunds", 0)
   return world

@@ -55,27 +55,3 @@ it("a forced promotion warns of an ACL that was waiting for the next sync, and p
     for (const { command } of remedies) runAclCommand(acls, command!)
     assert.isTrue(acls.west.allows("shop WRITE topic orders"))
   })))
-
-it("the checklist mentions passwords only if the source has SCRAM users", () =>
-  inVirtualTime(Effect.gen(function*() {
-    const { catchUp, east, run, west } = yield* makeRecoveryWorld()
-    const both = [installAcls(east), installAcls(west)]
-    yield* catchUp
-    assert.notInclude((yield* run("promote --dry-run")).flows[0].checklist.join(), "SCRAM")
-    for (const { users } of both) users.add("shop")
-    assert.include((yield* run("promote")).flows[0].checklist.join(), "SCRAM passwords are not mirrored")
-  })))
-
-it("a copy with extra partitions is replaced by its first remedy", () =>
-  inVirtualTime(Effect.gen(function*() {
-    const { catchUp, configure, run, west } = yield* makeRecoveryWorld()
-    yield* catchUp
-    west.grow("orders", 3)
-    const { remedies } = (yield* run("promote", 1)).find("partitions-differ", "orders")
-    assert.match(remedies[0]!.text, /refill.*delete orders on "west"/)
-    yield* configure({ "on.target.recreated": "refill" })
-    west.remove("orders")
-    yield* catchUp
-    yield* run("promote")
-    assert.deepStrictEqual([west.read("orders"), west.unread("app", "orders")], ["abc", ""])
-  })))

@@ -1,4 +1,4 @@
-/** A promoted topic belongs to the target's clients, and `promote` reports only what is true. */
+/** A promoted topic belongs to the target's clients. */
 import { assert, describe } from "@effect/vitest"
 import { Effect } from "effect"
 import { operate } from "../operate.ts"
@@ -7,16 +7,6 @@ import { removeTopic } from "../../service/removeTopic.ts"
 import { hasRead, onTarget } from "../../service/worldGroups.ts"
 import { makeLifecycleWorld } from "../lifecycleWorld.ts"
 import { itVirtual } from "../../../kit/virtualTime.ts"
-
-const SECOND = {
-  name: "second",
-  source: "east",
-  target: "west",
-  topics: ["clicks"],
-  "group.id": "second",
-  "tasks.max": 1,
-  "replication.factor": 1
-}
 
 describe("a promoted topic", () => {
   itVirtual(
@@ -93,76 +83,5 @@ describe("a promoted topic", () => {
       assert.lengthOf(world.values("orders"), 3)
       yield* world.command("resume")
       yield* world.until("the replay", () => world.values("orders").length === 6)
-    }))
-})
-
-describe("promote", () => {
-  itVirtual.each(["start", "deletion"])(
-    "names a group whose unread records the target lacks: %s",
-    (cause) =>
-      Effect.gen(function*() {
-        const world = yield* makeLifecycleWorld(cause === "start" ? { "auto.offset.reset": "latest" } : {})
-        yield* hasRead(world, "slow", "orders", 1)
-        yield* world.catchUp
-        if (cause === "deletion") world.west.deleteRecords("orders", 0, 2)
-        world.append("orders", 0, "d")
-        const allow = [cause === "deletion" ? "copies-deleted" : "differences"]
-        const refused = yield* world.promote({ allow })
-        assert.deepInclude(refused.flows[0], { promoted: false, paused: false })
-        assert.match(refused.flows[0]!.problems.join(), /^group slow has unread records.*--allow unread-records$/)
-        assert.isTrue((yield* world.promote({ allow: [...allow, "unread-records"] })).ok)
-      })
-  )
-
-  itVirtual("changes no flow if another fails its checks", () =>
-    Effect.gen(function*() {
-      const world = yield* makeLifecycleWorld({ topics: ["orders"], "sync.group.offsets.enabled": false }, [SECOND])
-      world.east.createTopic("clicks")
-      yield* world.catchUp
-      world.west.append("east.clicks", 0, [{ value: "foreign" }])
-      const refused = yield* world.promote()
-      assert.deepStrictEqual(refused.flows.map(({ paused, problems }) => [problems.length, paused]), [
-        [0, false],
-        [1, false]
-      ])
-      assert.include(refused.flows[1]!.problems[0], "--allow differences")
-      assert.isNull(onTarget(world, "app", "orders"))
-      assert.notInclude(refused.text, "--force")
-      assert.isTrue((yield* world.promote({ allow: ["differences"] })).ok)
-    }))
-})
-
-describe("a command that names an offset", () => {
-  itVirtual("asks for --flow if both clusters have the topic", () =>
-    Effect.gen(function*() {
-      const back = { ...SECOND, source: "west", target: "east", topics: ["orders"], "replication.policy": "identity" }
-      const world = yield* makeLifecycleWorld({}, [back])
-      world.west.createTopic("orders")
-      const skip = operate(world.loaded, { command: "skip", flow: null, topic: "orders", partition: 0, offset: 0 })
-      assert.include((yield* Effect.flip(skip)).message, "Add --flow with one of: flow, second")
-    }))
-
-  itVirtual("is the only one of two simultaneous replays that succeeds", () =>
-    Effect.gen(function*() {
-      const world = yield* makeLifecycleWorld()
-      yield* world.catchUp
-      const results = yield* Effect.forEach(["earliest", { offset: 2 }] as const, (from) =>
-        Effect.result(
-          operate(world.loaded, {
-            command: "replay",
-            flow: null,
-            topic: "orders",
-            partition: null,
-            from,
-            generation: 1,
-            yes: true
-          })
-        ), { concurrency: 2 })
-      assert.sameMembers(
-        results.map(({ _tag }) => _tag),
-        ["Success", "Failure"]
-      )
-      yield* world.catchUp
-      assert.lengthOf(world.values("orders"), results[0]!._tag === "Success" ? 6 : 4)
     }))
 })

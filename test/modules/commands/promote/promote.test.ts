@@ -1,17 +1,17 @@
 /** `promote` and `offsets translate --all-groups` between two in-memory clusters. */
 import { assert, describe } from "@effect/vitest"
 import { Effect, Fiber, Logger } from "effect"
-import { alterGroupOffsets } from "../../../src/kafka/admin/groups.ts"
-import { renderPromote } from "../../../src/cli/promoteCommand.ts"
-import { offsetsOf } from "../../../src/commands/offsets.ts"
-import type { PromoteRequest } from "../../../src/commands/promote/report.ts"
-import { listOffsets } from "../../../src/kafka/wire/messages/listOffsets.ts"
-import type { Plain } from "../../kit/configFile.ts"
-import type { Embedded } from "../../kit/embedded/embedded.ts"
-import { type FlowWorld, makeFlowWorld, valuesOf } from "../service/flowWorld.ts"
-import { hasRead, onSource, onTarget } from "../service/worldGroups.ts"
-import { itVirtual } from "../../kit/virtualTime.ts"
-import { promoteService } from "../../kit/reports.ts"
+import { alterGroupOffsets } from "../../../../src/kafka/admin/groups.ts"
+import { renderPromote } from "../../../../src/cli/promoteCommand.ts"
+import { offsetsOf } from "../../../../src/commands/offsets.ts"
+import type { PromoteRequest } from "../../../../src/commands/promote/report.ts"
+import { listOffsets } from "../../../../src/kafka/wire/messages/listOffsets.ts"
+import type { Plain } from "../../../kit/configFile.ts"
+import type { Embedded } from "../../../kit/embedded/embedded.ts"
+import { type FlowWorld, makeFlowWorld, valuesOf } from "../../service/flowWorld.ts"
+import { hasRead, onSource, onTarget } from "../../service/worldGroups.ts"
+import { itVirtual } from "../../../kit/virtualTime.ts"
+import { promoteService } from "../../../kit/reports.ts"
 
 /** Without group sync, only the command under test moves a group. */
 const FLOW = { "group.protocol": "consumer", "sync.group.offsets.enabled": false }

@@ -1,7 +1,7 @@
 import { assert, it } from "vitest"
-import { decideUnshared, type SharingFacts } from "../../../src/commands/session/read/unsharedRecords.ts"
-import { emptyReport } from "../../../src/commands/verify/report.ts"
-import { findUnsharedEnds } from "../../../src/flow/state/upgrade.ts"
+import { decideUnshared, type SharingFacts } from "../../../../../src/commands/session/read/unsharedRecords.ts"
+import { emptyReport } from "../../../../../src/commands/verify/report.ts"
+import { findUnsharedEnds } from "../../../../../src/flow/state/upgrade.ts"
 
 const EQUAL = emptyReport([], "orders", 0)
 const PLANNED: SharingFacts = {

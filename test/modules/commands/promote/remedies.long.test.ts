@@ -1,53 +1,15 @@
-/** Each of these findings is gone, with no record lost, once the operator has run its remedy as it is printed. */
+/** Each of these findings of `promote` is gone, with no record lost, once its remedy is run as it is printed. */
 import { assert, describe, it } from "vitest"
 import { Effect } from "effect"
-import { createPartitions } from "../../../src/kafka/wire/messages/createPartitions.ts"
-import { listGroups } from "../../../src/kafka/wire/messages/listGroups.ts"
-import { POLICY_VIOLATION, UNKNOWN_SERVER_ERROR } from "../../../src/kafka/wire/protocol/errorCodes.ts"
-import { sharePartitionKey, shareGroupOf } from "../../kit/embedded/model/shareGroup.ts"
-import { newSharePartition } from "../../kit/embedded/model/sharePartition.ts"
-import { truncate } from "../../kit/embedded/model/partitionLog.ts"
-import { listCodes, makeRecoveryWorld } from "./recoveryWorld.ts"
-import { inVirtualTime } from "../../kit/virtualTime.ts"
+import { createPartitions } from "../../../../src/kafka/wire/messages/createPartitions.ts"
+import { POLICY_VIOLATION } from "../../../../src/kafka/wire/protocol/errorCodes.ts"
+import { sharePartitionKey, shareGroupOf } from "../../../kit/embedded/model/shareGroup.ts"
+import { newSharePartition } from "../../../kit/embedded/model/sharePartition.ts"
+import { listCodes, makeRecoveryWorld } from "../recoveryWorld.ts"
+import { inVirtualTime } from "../../../kit/virtualTime.ts"
 
 const EQUAL = { offsets: "equal", "group.protocol": "consumer", "on.source.gap": "fail" }
 const IRREVERSIBLE = { transforms: ["a"], "transforms.a.type": "DropHeaders", "transforms.a.headers": ["trace"] }
-
-/** The first command in a text, without the program's name and the file. */
-const findPrinted = (text: string): string => /onceover (\w+) \S+(.*)/.exec(text)!.slice(1).join("")
-
-describe("a full replay that is advised after an earlier one", () => {
-  it("mirrors the topic again if replay --dead-letters is refused", () =>
-    inVirtualTime(Effect.gen(function*() {
-      const settings = {
-        "errors.deadletterqueue.topic.name": "dead",
-        "on.record.refused": "deadletter",
-        "delivery.guarantee": "at-least-once"
-      }
-      const { catchUp, run, west } = yield* makeRecoveryWorld([], settings)
-      yield* catchUp
-      for (const expected of ["abcabc", "abcabcabc"]) {
-        yield* run(findPrinted((yield* run("replay --topic orders --dead-letters --yes", 1)).progress))
-        yield* catchUp
-        assert.strictEqual(west.read("orders"), expected)
-      }
-    })))
-
-  it("completes a target topic whose name was changed and restored", () =>
-    inVirtualTime(Effect.gen(function*() {
-      const { catchUp, configure, east, run, west } = yield* makeRecoveryWorld()
-      yield* catchUp
-      yield* run("replay --topic orders --from earliest --yes")
-      yield* catchUp
-      east.write("orders", "d")
-      yield* configure({ "topic.mapping": { orders: "other" }, "on.target.renamed": "continue" })
-      yield* catchUp
-      yield* configure({ "topic.mapping": {}, "on.target.renamed": undefined })
-      yield* run(findPrinted((yield* Effect.flip(catchUp)).message))
-      yield* catchUp
-      assert.strictEqual(west.read("orders"), "abcabcabcd")
-    })))
-})
 
 describe("promote", () => {
   it("names the broker config that keeps a share group from moving", () =>
@@ -206,80 +168,6 @@ describe("records past the cut of a flow that cannot be reversed", () => {
         assert.strictEqual(west.read("orders"), "abcxy")
       }))
   )
-})
-
-describe("reverse", () => {
-  it("goes on once a waiting replay is cancelled", () =>
-    inVirtualTime(Effect.gen(function*() {
-      const { catchUp, east, follow, run, west } = yield* makeRecoveryWorld()
-      yield* catchUp
-      yield* run("replay --topic orders --from earliest --yes")
-      yield* run("promote --force")
-      west.write("orders", "x")
-      yield* follow((yield* run("reverse", 1)).find("replay-waiting", "orders"))
-      yield* run("reverse")
-      yield* catchUp
-      assert.deepStrictEqual([east.read("orders"), west.read("orders")], ["abcx", "abcx"])
-    })))
-
-  it("replaces a topic whose old primary has lost records", () =>
-    inVirtualTime(Effect.gen(function*() {
-      const { catchUp, east, follow, run, west } = yield* makeRecoveryWorld(["logs"])
-      yield* catchUp
-      yield* run("promote --force")
-      truncate(east.log("orders", 0), 1)
-      west.write("orders", "x")
-      const finding = (yield* run("reverse", 1)).find("topic-truncated", "orders")
-      assert.include(finding.remedies[0].text, "delete orders there")
-      east.remove("orders")
-      yield* follow(finding)
-      yield* run("reverse")
-      yield* catchUp
-      assert.deepStrictEqual([east.read("orders"), east.read("logs")], ["abcx", "abc"])
-    })))
-
-  it("leaves stranded records, so that a stopped group reads nothing again", () =>
-    inVirtualTime(Effect.gen(function*() {
-      const { catchUp, east, follow, run, west } = yield* makeRecoveryWorld()
-      yield* catchUp
-      yield* run("promote --force")
-      east.write("orders", "s")
-      west.write("orders", "xy")
-      yield* west.consumeThrough("app", "orders", "x")
-      yield* follow((yield* run("reverse --stranded mirror", 1)).find("stranded-reread", "app"))
-      yield* run("promote --to east")
-      assert.deepStrictEqual([east.read("orders"), east.unread("app", "orders")], ["abcsxy", "y"])
-    })))
-
-  it("reports that it could not determine which groups have read the stranded records", () =>
-    inVirtualTime(Effect.gen(function*() {
-      const { catchUp, east, run } = yield* makeRecoveryWorld()
-      yield* catchUp
-      yield* run("promote --force")
-      east.write("orders", "s")
-      const response = { throttleTimeMs: 0, errorCode: UNKNOWN_SERVER_ERROR, groups: [] }
-      east.faults(({ apiKey }) => apiKey === listGroups.key ? { kind: "answer", response } : null)
-      const { findings } = yield* run("reverse --stranded leave")
-      assert.match(findings.find(({ code }) => code === "stranded-unread")!.message, /^could not check which groups/)
-    })))
-
-  it("continues a recreated target topic that has all that the old primary retains", () =>
-    inVirtualTime(Effect.gen(function*() {
-      const { catchUp, east, run, west } = yield* makeRecoveryWorld([], { "group.protocol": "consumer" })
-      east.grow("orders", 2)
-      east.append("orders", 1, [{ value: "p" }])
-      yield* catchUp
-      east.deleteRecords("orders", 0, 3)
-      east.deleteRecords("orders", 1, 1)
-      west.remove("orders")
-      east.write("orders", "d")
-      yield* catchUp
-      yield* run("promote")
-      west.write("orders", "x")
-      yield* run("reverse")
-      yield* catchUp
-      assert.deepStrictEqual([east.read("orders"), west.read("orders")], ["dx", "dx"])
-    })))
 })
 
 describe("a command that repeats promote --force", () => {

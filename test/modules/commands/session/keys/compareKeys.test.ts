@@ -1,8 +1,12 @@
 /** Finding keys whose tombstones were cleaned before they were mirrored, from plain data. */
 import { Effect } from "effect"
 import { assert, describe, it } from "vitest"
-import { type CompactedTopic, isCheckExpired, renewCheck } from "../../../src/sync/configs/tombstones.ts"
-import { comparePartition, type PartitionLogs, type ReadLog } from "../../../src/commands/session/keys/compareKeys.ts"
+import { type CompactedTopic, isCheckExpired, renewCheck } from "../../../../../src/sync/configs/tombstones.ts"
+import {
+  comparePartition,
+  type PartitionLogs,
+  type ReadLog
+} from "../../../../../src/commands/session/keys/compareKeys.ts"
 
 /** Each letter is a record with that key; a capital is its tombstone. The timestamp is the offset. */
 const toLog = (letters: string): ReadLog => (visit) =>

@@ -1,14 +1,14 @@
 /** What `reverse` decides, from plain data. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { oppositeOf } from "../../../src/config/reverseFlow.ts"
-import * as Kinds from "../../kit/controlRecords.ts"
-import type { Finding } from "../../../src/flow/findings/finding.ts"
-import { findWaitingReplays, judgeOppositeFlow } from "../../../src/commands/reverse/checks.ts"
-import type { ReversalInventory } from "../../../src/commands/session/read/reversalInventory.ts"
-import { planReversal } from "../../../src/commands/reverse/plan.ts"
-import { load, minimal } from "../../kit/configFile.ts"
-import { toOtherFlows } from "../../../src/topics/otherFlows.ts"
+import { oppositeOf } from "../../../../src/config/reverseFlow.ts"
+import * as Kinds from "../../../kit/controlRecords.ts"
+import type { Finding } from "../../../../src/flow/findings/finding.ts"
+import { findWaitingReplays, judgeOppositeFlow } from "../../../../src/commands/reverse/checks.ts"
+import type { ReversalInventory } from "../../../../src/commands/session/read/reversalInventory.ts"
+import { planReversal } from "../../../../src/commands/reverse/plan.ts"
+import { load, minimal } from "../../../kit/configFile.ts"
+import { toOtherFlows } from "../../../../src/topics/otherFlows.ts"
 
 const flow = (await Effect.runPromise(load(minimal({}, { name: "flow", "replication.policy": "identity" })))).config!
   .flows[0]!

@@ -2,9 +2,9 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { stringify } from "yaml"
-import { parseConfig } from "../../../src/config/load.ts"
-import { toNamePatterns } from "../../../src/sync/acls/namePatterns.ts"
-import { type GrantsReport, planGrants, renderGrants } from "../../../src/commands/check/printAcls.ts"
+import { parseConfig } from "../../../../src/config/load.ts"
+import { toNamePatterns } from "../../../../src/sync/acls/namePatterns.ts"
+import { type GrantsReport, planGrants, renderGrants } from "../../../../src/commands/check/printAcls.ts"
 
 const login = (user: string) => ({
   "bootstrap.servers": "127.0.0.1:1",

@@ -1,8 +1,8 @@
 /** What `promote` makes of a comparison's problem with the whole flow. */
 import { assert, it } from "vitest"
-import type { TopicSnapshot } from "../../../src/checks/failover/snapshot.ts"
-import { findDifferences } from "../../../src/commands/promote/catchUp.ts"
-import { emptyReport, type VerifiedFlow } from "../../../src/commands/verify/report.ts"
+import type { TopicSnapshot } from "../../../../src/checks/failover/snapshot.ts"
+import { findDifferences } from "../../../../src/commands/promote/catchUp.ts"
+import { emptyReport, type VerifiedFlow } from "../../../../src/commands/verify/report.ts"
 
 const flow = { name: "flow", source: "east", target: "west" }
 

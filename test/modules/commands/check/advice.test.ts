@@ -1,15 +1,15 @@
 /** `check` reports what `run` would meet, and following a message's advice to the letter ends the problem. */
 import { assert, describe } from "@effect/vitest"
 import { Effect } from "effect"
-import { findClientSettingRisks } from "../../../src/commands/check/check.ts"
-import { ledgerTopicName } from "../../../src/txn/ledger/ledgerTopic.ts"
-import { initProducerId } from "../../../src/kafka/wire/messages/initProducerId.ts"
-import type { Decoded } from "../../../src/kafka/wire/protocol/schema.ts"
-import { load, type Plain } from "../../kit/configFile.ts"
-import { settingOf } from "../../kit/embedded/model/settings.ts"
-import { type FlowWorld, makeFlowWorld } from "../service/flowWorld.ts"
-import { removeTopic } from "../service/removeTopic.ts"
-import { itVirtual } from "../../kit/virtualTime.ts"
+import { findClientSettingRisks } from "../../../../src/commands/check/check.ts"
+import { ledgerTopicName } from "../../../../src/txn/ledger/ledgerTopic.ts"
+import { initProducerId } from "../../../../src/kafka/wire/messages/initProducerId.ts"
+import type { Decoded } from "../../../../src/kafka/wire/protocol/schema.ts"
+import { load, type Plain } from "../../../kit/configFile.ts"
+import { settingOf } from "../../../kit/embedded/model/settings.ts"
+import { type FlowWorld, makeFlowWorld } from "../../service/flowWorld.ts"
+import { removeTopic } from "../../service/removeTopic.ts"
+import { itVirtual } from "../../../kit/virtualTime.ts"
 
 const IDENTITY = { "replication.policy": "identity" }
 
