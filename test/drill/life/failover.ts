@@ -6,7 +6,7 @@ import { GROUP_RESOURCE } from "../client.ts"
 import type { Invocation } from "../invocation.ts"
 import { runCommand } from "../operator.ts"
 import { QUOTE } from "../oracle/claims.ts"
-import { stopFaults } from "../recovery.ts"
+import { stopFaults, stopService } from "../recovery.ts"
 import type { StepOf } from "../steps.ts"
 import { toValues } from "../view.ts"
 import type { World } from "../world.ts"
@@ -142,6 +142,26 @@ export const protect = Effect.fnUntraced(function*(world: World, { accepts = fal
   world.life.isProtected = command !== null
 })
 
+/** Whether retention has deleted a record of the topic before the standby had it. */
+const hasSourceGap = Effect.fnUntraced(function*(world: World, { hazards, name, values }: LiveTopic) {
+  const { primary, standby } = world.life
+  const images = yield* Effect.forEach([primary, standby], (side) => readImage(world.clients[side], name))
+  return hazards.has("expired") && !values.isSubsetOf(toValues(images.flatMap(listEntries)))
+})
+
+/** Starts the flow once with `on.source.gap: continue`, as the finding `source-gap` advises. */
+const acceptSourceGap = Effect.fnUntraced(function*(world: World) {
+  const { settings } = world
+  for (const host of world.services.keys()) yield* stopService(world, host)
+  world.note("start once with on.source.gap: continue")
+  world.configure({ ...settings, "on.source.gap": "continue" })
+  yield* world.startService("p1")
+  yield* Effect.sleep(5 * POLL_MS)
+  yield* stopService(world, "p1")
+  world.configure(settings)
+  yield* world.startService("p1")
+})
+
 /** A new record of each topic on the primary reaches the standby, unless a finding says, with cause, that it does not. */
 export const judgeProtection = Effect.fnUntraced(function*(world: World) {
   const { isProtected, primary, standby, topics } = world.life
@@ -161,6 +181,8 @@ export const judgeProtection = Effect.fnUntraced(function*(world: World) {
       const copies = toValues(listEntries(yield* readImage(world.clients[standby], topic.name)))
       if (copies.has(value)) topic.wasOwnTopic = false
       if (isNamed || copies.has(value)) probes.delete(topic)
+      const namesGap = report?.command.names(world.oracles[0]!.route, topic.name, "source-gap") === true
+      if (namesGap && (yield* hasSourceGap(world, topic))) yield* acceptSourceGap(world)
     }
   }
   for (const [{ name }, value] of probes) {
