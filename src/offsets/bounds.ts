@@ -222,17 +222,18 @@ const findFloorAt = (snapshot: TranslationSnapshot, request: ResumeRequest, firs
  *                               ^ the floor is 13
  *
  * The floor precedes every copy in the gap. That is exact at position 3, but at 4 or 5 the consumer reads records again. The
- * offsets after the last mapped range are no gap, because they may not be mirrored yet. The same holds between the other
- * direction's copies, which the map counts as done.
+ * offsets after the last mapped range and the last unmapped period are no gap, because they may not be mirrored yet. The same
+ * holds between the other direction's copies, which the map counts as done.
  */
 const isInGap = (snapshot: TranslationSnapshot, request: ResumeRequest, floor: number): boolean => {
   const { partition, position, target, topic } = request
   if (snapshot.rule !== "order" || snapshot.copiedBack(topic.source, partition) !== null) return false
   const done = findSourceMap(snapshot.map, request)?.done ?? []
   const isLastReadUnmapped = position > 0 && firstUncovered(done, position - 1) === position - 1
-  const precedesLastRange = position < (done.at(-1)?.first ?? 0)
+  const mayBeMirrored = position < (done.at(-1)?.first ?? 0) ||
+    endOf(done) < Math.min(position, findUnmappedEnd(snapshot, request))
   const hasRecordsAfterFloor = floor < (snapshot.target.ends.get(partitionNameOf(target)) ?? Infinity)
-  return isLastReadUnmapped && precedesLastRange && hasRecordsAfterFloor
+  return isLastReadUnmapped && mayBeMirrored && hasRecordsAfterFloor
 }
 
 /** The records that the map does not have yet are at or after the floor. The tail keeps a consumer before those of other producers. */

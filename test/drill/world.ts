@@ -116,7 +116,7 @@ export class World extends Transcript implements Machine {
     judgeLossClaim(this, line)
     if (line.includes("running without an offset map")) {
       const isDenied = ({ flow, target }: Route) => this.clusters.denied?.[target].has(offsetsTopicName(flow)) === true
-      for (const oracle of this.oracles) if (isDenied(oracle.route)) oracle.incidents.add("map-denied")
+      for (const oracle of this.oracles) if (isDenied(oracle.route)) oracle.incidents.add("unmapped-copies")
     }
     // These clusters omit no marker, so only a late Produce can leave a transaction open.
     if (line.includes("KAFKA-20734")) {

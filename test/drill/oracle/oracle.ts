@@ -35,7 +35,7 @@ export type Incident =
   | "skip"
   | "replay"
   | "late-copies"
-  | "map-denied"
+  | "unmapped-copies"
   | "source-gap"
   | "source-deleted"
   | "source-restored"

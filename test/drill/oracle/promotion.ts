@@ -67,7 +67,7 @@ export const judgeGroup = (oracle: Oracle, command: Invocation, group: string): 
 /** The target is not simply the source's records, once each and in order. */
 export const isTangled = (oracle: Oracle): boolean =>
   !oracle.isExactlyOnce ||
-  oracle.had("replay", "late-copies", "map-denied", "both-sides-written", "source-deleted", "target-deleted")
+  oracle.had("replay", "late-copies", "both-sides-written", "source-deleted", "target-deleted")
 
 /** `promote --group` leaves a promoted topic alone. Rereads that its order causes were named at its promotion. */
 export const judgeUnmovedGroup = (oracle: Oracle, command: Invocation, group: string): void => {

@@ -56,6 +56,12 @@ export const isReportedHeld = (oracle: Oracle, group: string, statements: Readon
     )
   )
 
+const areRereadsReported = (oracle: Oracle, group: string, statements: ReadonlyArray<Statement>): boolean =>
+  statements.some(({ flow: { groups = [] }, oracles }) =>
+    oracles.includes(oracle) &&
+    groups.some((row) => row.group === group && row.behindRecords >= listRereads(oracle, group).length)
+  )
+
 const compareGroup = (
   oracle: Oracle,
   group: string,
@@ -67,6 +73,8 @@ const compareGroup = (
   if (unsynced !== undefined) return [{ rule: "a group gets no offset", detail: `${group} in ${unsynced}` }]
   // No offset is exact if the target has other records between the copies. Invariant 12 judges what is reported then.
   if (isTangled(oracle)) return []
+  // Nor is one exact among copies that the offset map lacks, but the rereads must then be reported.
+  if (oracle.had("unmapped-copies") && areRereadsReported(oracle, group, statements)) return []
   const isReported = isReportedHeld(oracle, group, statements)
   const held = isReported ? listHeldPartitions(oracle, group) : []
   if (isReported && held.length === 0 && oracle.lostLogs.size > 0) {

@@ -27,9 +27,9 @@ const judgeGroup = (world: World, statement: Statement, group: string, nowMs: nu
   const records = listed?.behindRecords ?? 0
   const syncedAtMs = Date.parse(listed?.syncedAt ?? statement.flow.failover?.groupsSyncedAt ?? "")
   // Only the leader has small counts. For those, the other processes show one time, which must suffice wherever an exact offset exists.
-  const oracles = statement.oracles.filter((oracle) => listed !== undefined || !isTangled(oracle))
-    // Nothing counts the rereads among records that were mirrored without the offset map.
-    .filter((oracle) => !oracle.had("map-denied"))
+  const oracles = statement.oracles.filter((oracle) =>
+    listed !== undefined || !(isTangled(oracle) || oracle.had("unmapped-copies"))
+  )
     .filter((oracle) => listSyncedGroups(world, oracle).includes(group))
   const listCounted = (oracle: Oracle) =>
     listRereads(oracle, group).filter((record) => !oracle.mayBeLate(record) && precedesFirstCopy(oracle, group, record))

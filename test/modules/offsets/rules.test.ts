@@ -101,6 +101,18 @@ it.each([
   ["the target has deleted a part of its merged run", 3, { ...MERGED, start: 6 }, "copy 6 early"],
   ["it is in a gap of an ordered map", 3, { ...WITH_GAP, rule: "order" }, "floor 2 early"],
   ["it is at the start of that gap", 2, { ...WITH_GAP, rule: "order" }, "floor 2"],
+  [
+    "it has read past the map in an unmapped period",
+    12,
+    { ...withPeriods({ unmapped: 12 }), rule: "order" },
+    "floor 13 early"
+  ],
+  [
+    "it has read past the map after a mapped period",
+    12,
+    { ...withPeriods({ unmapped: 10 }), rule: "order" },
+    "floor 13"
+  ],
   ["an unordered period has unmapped records", 6, unorderedUntil(11), "unordered-period 5 early"],
   ["an unordered period is mapped", 6, unorderedUntil(10), "copy 9"],
   ["it has not read an original", 6, copiedBack(), "original 5"],
