@@ -1,7 +1,8 @@
 /** `onceover verify`: its options and its report. */
 import { Effect } from "effect"
 import { inStep, openStepDetail } from "../commands/progress.ts"
-import { ABSENT_ALLOWED, findConflict, isAbsentPath, type VerifyOptions } from "../commands/verify/options.ts"
+import { ABSENT_ALLOWED, findConflict, type VerifyOptions } from "../commands/verify/options.ts"
+import { isDottedPath } from "../config/transforms.ts"
 import {
   type Difference,
   type VerifiedFlow,
@@ -23,7 +24,7 @@ const parseSample = (text: string): number | null => /^[1-9]\d{0,8}$/.test(text)
 
 const parsePaths = (text: string): ReadonlyArray<string> | null => {
   const paths = splitList(text)
-  return paths.length > 0 && paths.every(isAbsentPath) ? paths : null
+  return paths.length > 0 && paths.every(isDottedPath) ? paths : null
 }
 
 const parseVerifyOptions = ({ has, read, text, topics: topicNames }: Options): VerifyOptions => {

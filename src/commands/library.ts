@@ -27,7 +27,8 @@ import { type DeadLettersReport, type DeadLettersRequest, runDeadLetterReplay } 
 import { selectFlows } from "./selection.ts"
 import { promoteService } from "./promote/promote.ts"
 import type { PromoteReport, PromoteRequest } from "./promote/report.ts"
-import { ABSENT_ALLOWED, findConflict, isAbsentPath, type VerifyOptions } from "./verify/options.ts"
+import { ABSENT_ALLOWED, findConflict, type VerifyOptions } from "./verify/options.ts"
+import { isDottedPath } from "../config/transforms.ts"
 import type { VerifyReport } from "./verify/report.ts"
 import { failFlow, verifyService } from "./verify/verify.ts"
 
@@ -83,7 +84,7 @@ const makeVerifySchema = (config: ResolvedConfig) =>
     to: Schema.optionalKey(Bound),
     sample: Schema.optionalKey(wholeNumber(1)),
     absent: Schema.optionalKey(
-      Schema.Array(Schema.String.check(Schema.makeFilter(isAbsentPath))).check(Schema.isMinLength(1))
+      Schema.Array(Schema.String.check(Schema.makeFilter(isDottedPath))).check(Schema.isMinLength(1))
         .annotate({ description: `a list of ${ABSENT_ALLOWED}` })
     ),
     incremental: Schema.optionalKey(Flag)

@@ -1,6 +1,6 @@
 /**
  * Reads transforms and predicates in Kafka Connect's syntax: `transforms: [a]`, `transforms.a.type` and its parameters.
- * src/mirror/transforms builds them from the resulting list.
+ * src/mirror/transforms builds them from the resulting list, and validates nothing again.
  *
  * Connect's class names are accepted for the built-in types. An unknown parameter is an error.
  */
@@ -10,6 +10,7 @@ import { describeLength, MAX_LIST_ENTRIES, MAX_TRANSFORMS } from "./limits.ts"
 import { nearest } from "./nearest.ts"
 import { parsePattern } from "./pattern.ts"
 import { formatValue, type Hints, describeValue, listAllowed } from "./problems.ts"
+import { isValidReplacement } from "./replacement.ts"
 import type { TreeMap } from "./tree.ts"
 import type { PredicateSpec, TransformSpec } from "./types.ts"
 
@@ -27,7 +28,18 @@ export type TypeTable = Readonly<Record<string, Readonly<Record<string, ParamInf
 const requiredParam = (allowed: string): ParamInfo => ({ required: true, allowed })
 const optionalParam = (allowed: string): ParamInfo => ({ required: false, allowed })
 
-const asList = (param: ParamInfo): ParamInfo => ({ ...param, isList: true })
+const asList = (param: ParamInfo, isValidEntry = (_entry: string): boolean => true): ParamInfo => ({
+  ...param,
+  isList: true,
+  isValid: (text) => splitList(text).length > 0 && splitList(text).every(isValidEntry)
+})
+
+/** Wildcards and JSONPath would match no field, and so would silently mask nothing. */
+export const isDottedPath = (path: string): boolean =>
+  path.split(".").every((name) => name !== "" && name !== "$" && !/[*[\]]/.test(name))
+
+const pathsParam = (meaning: string): ParamInfo =>
+  asList(optionalParam(`${meaning}, separated by commas, without wildcards or brackets`), isDottedPath)
 
 const integerParam = (meaning: string, min: number, max: number, byDefault: number | string): ParamInfo => ({
   ...optionalParam(`${meaning}, from ${min} to ${max} (default: ${byDefault})`),
@@ -49,7 +61,8 @@ const SECRET_PARAM: ParamInfo = {
 }
 
 const KEEP_PARAM = asList(
-  optionalParam("the dotted paths that pass, separated by commas; address.* passes a whole object")
+  optionalParam("the dotted paths that pass, separated by commas, without brackets; a final .* passes a whole object"),
+  (path) => isDottedPath(path.replace(/\.\*$/, ""))
 )
 
 const DEFAULT_TIMEOUT_MS = 60_000
@@ -69,7 +82,7 @@ export const TRANSFORM_TYPES = {
   InsertHeader: { header: requiredParam("a header key"), "value.literal": requiredParam("the header's value") },
   DropHeaders: { headers: asList(requiredParam("header keys, separated by commas")) },
   RenameHeader: {
-    renames: asList(optionalParam("old:new pairs, separated by commas")),
+    renames: asList(optionalParam("old:new pairs, separated by commas"), (pair) => /^[^:]+:[^:]+$/.test(pair)),
     from: optionalParam("a header key"),
     to: optionalParam("a header key")
   },
@@ -80,7 +93,7 @@ export const TRANSFORM_TYPES = {
   Filter: {},
   Mask: {
     keep: KEEP_PARAM,
-    "hash.fields": asList(optionalParam("the dotted paths that pass as a keyed hash, separated by commas")),
+    "hash.fields": pathsParam("the dotted paths that pass as a keyed hash"),
     "hash.secret": SECRET_PARAM,
     key: {
       ...requiredParam("keep, hash, or fields for a key that is a document, to which keep and hash.fields then apply"),
@@ -90,7 +103,7 @@ export const TRANSFORM_TYPES = {
   },
   MaskJson: {
     keep: KEEP_PARAM,
-    fields: asList(optionalParam("in place of keep, the dotted paths to mask, such as customer.email")),
+    fields: pathsParam("in place of keep, the dotted paths to mask"),
     replacement: optionalParam(
       "the text that replaces each masked value; without it or replace.with, the fields are removed"
     ),
@@ -109,7 +122,10 @@ export const PREDICATE_TYPES = {
   HasHeaderKey: { name: requiredParam("a header key") },
   RecordIsTombstone: {},
   FieldMatches: {
-    field: requiredParam("a dotted path in the value, such as customer.country"),
+    field: {
+      ...requiredParam("one dotted path such as customer.country, without wildcards or brackets"),
+      isValid: (text) => isDottedPath(text) && !text.includes(",")
+    },
     pattern: { ...requiredParam("a regular expression that matches the field's whole text"), pattern: true }
   },
   KeySample: {
@@ -375,14 +391,19 @@ const checkTransform = (keys: FlowKeys, spec: PredicateSpec): void => {
   const prefix = `transforms.${name}.`
   if (type === "Mask") checkMask(keys, prefix)
   if (type === "MaskJson") checkMaskJson(keys, prefix)
-  const isPaired = params.has("from") === params.has("to")
-  if (type === "RenameHeader" && (!isPaired || (!params.has("from") && !params.has("renames")))) {
+  const [regex, replacement] = [params.get("regex"), params.get("replacement")]
+  if (regex !== undefined && replacement !== undefined && !isValidReplacement(replacement, regex)) {
+    const allowed = "the new topic name, using only groups that regex defines: $0 (the whole old name), $1, ${name}"
+    report(`${prefix}replacement`, describeValue(replacement), { allowed })
+  }
+  const has = (param: string): boolean => raw[prefix + param] !== undefined
+  if (type === "RenameHeader" && (has("from") !== has("to") || (!has("from") && !has("renames")))) {
     const allowed = "old:new pairs, separated by commas (or the parameters from and to)"
     report(`${prefix}renames`, "is missing", { allowed })
   }
-  if (raw[`${prefix}predicate`] !== undefined) return
+  if (has("predicate")) return
   if (type === "Filter") report(`${prefix}predicate`, "is missing: a Filter without one drops every record")
-  if (raw[`${prefix}negate`] !== undefined) report(`${prefix}negate`, "has no predicate to negate")
+  if (has("negate")) report(`${prefix}negate`, "has no predicate to negate")
 }
 
 /** Reads the flow's transforms in order. A module's relative path starts from `folder`. */

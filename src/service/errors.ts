@@ -1,7 +1,7 @@
 import type { GroupCollisionError } from "../kafka/group/groupType.ts"
 import type { GuaranteeChanged, OpenError, RequirementsUnmet, RestartRequested } from "../flow/errors.ts"
 import type { LaneError } from "../mirror/lane.ts"
-import type { TransformError } from "../mirror/transforms/parameters.ts"
+import type { TransformError } from "../mirror/transforms/transformError.ts"
 import type { SchemasUnavailable } from "../sync/schemas/copier.ts"
 import type { LaneSourceError } from "./laneSource.ts"
 import type { ReplayNotStarted } from "./startReplays.ts"

@@ -6,7 +6,7 @@ import type { OpenError, Unavailable } from "../../flow/errors.ts"
 import type { CommandError } from "../../flow/commands/sender.ts"
 import type { BindingStopped } from "../../txn/bindingErrors.ts"
 import type { AclError } from "../../sync/acls/aclRequests.ts"
-import type { TransformError } from "../../mirror/transforms/parameters.ts"
+import type { TransformError } from "../../mirror/transforms/transformError.ts"
 import { aboutFlow, type Finding, makeFinding } from "../../flow/findings/finding.ts"
 import { toAdvice } from "../../flow/findings/remedy.ts"
 

@@ -1,6 +1,5 @@
 /** The options of `onceover verify`, and its progress events. */
 import type { Deferred } from "effect"
-import { isDottedPath, parsePath } from "../../mirror/transforms/fields/paths.ts"
 import type { VerifiedPartition } from "./report.ts"
 
 /** By source partition name: its reports, and everything about the two logs that they rest on. */
@@ -44,8 +43,6 @@ export interface VerifyOptions {
 }
 
 export const ABSENT_ALLOWED = "dotted paths such as customer.email, without wildcards or brackets"
-
-export const isAbsentPath = (path: string): boolean => isDottedPath(parsePath(path, 0, "report"))
 
 const isEmptyRange = (from: Bound, to: Bound): boolean =>
   "offset" in from ? "offset" in to && from.offset >= to.offset : "timeMs" in to && from.timeMs >= to.timeMs

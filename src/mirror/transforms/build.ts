@@ -9,7 +9,7 @@ import { makeBuiltin } from "./builtin.ts"
 import { limitConcurrency, measureCalls, type OnTransformCall, openCaller } from "./calls.ts"
 import { makeChain, type TransformChain } from "./chain.ts"
 import type { SourceSchemas } from "./fields/sourceSchemas.ts"
-import { TransformError } from "./parameters.ts"
+import { TransformError } from "./transformError.ts"
 import { addPredicate } from "./predicates.ts"
 import { findProvided } from "./provided.ts"
 import { limitRetries, retryInPlace } from "./retries.ts"
@@ -65,9 +65,6 @@ const openModule = Effect.fnUntraced(function*(
 
 type Specs = ReadonlyArray<TransformSpec>
 
-const tryBuilding = <A>(build: () => A): Effect.Effect<A, TransformError> =>
-  Effect.catchDefect(Effect.sync(build), (error) => error instanceof TransformError ? error : Effect.die(error))
-
 /** What the built-in transforms need beside their parameters. */
 export interface ChainResources {
   readonly masks?: MaskCounts | undefined
@@ -89,20 +86,18 @@ const hidesOrigin = (spec: TransformSpec, later: Specs): boolean =>
 
 const finishStep = (step: TransformStep, spec: TransformSpec, specs: Specs, { masks, schemas }: ChainResources) => {
   const apply = hidesOrigin(spec, specs.slice(specs.indexOf(spec) + 1)) ? keepOrigin(step.apply) : step.apply
-  return tryBuilding(() => addPredicate({ ...step, apply }, spec, schemas, masks))
+  return addPredicate({ ...step, apply }, spec, schemas, masks)
 }
 
 const failUnopened: ApplyStep = () => {
   throw new Error("the transform was not opened")
 }
 
-const buildStep = (spec: TransformSpec, { masks, schemas }: ChainResources) =>
-  tryBuilding((): TransformStep =>
-    isUserCode(spec) ? { name: spec.name, apply: failUnopened } : makeBuiltin(spec, masks, schemas)
-  )
+const buildStep = (spec: TransformSpec, { masks, schemas }: ChainResources): TransformStep =>
+  isUserCode(spec) ? { name: spec.name, apply: failUnopened } : makeBuiltin(spec, masks, schemas)
 
 const openStep = Effect.fnUntraced(function*(spec: TransformSpec, resources: ChainResources, errorLog?: ErrorLog) {
-  if (!isUserCode(spec)) return yield* buildStep(spec, resources)
+  if (!isUserCode(spec)) return buildStep(spec, resources)
   const settings = readCallSettings(spec)
   const wrapThrown = errorLog === undefined ? showThrown : concealThrown(spec.name, errorLog)
   const path = spec.params.get("path")
@@ -126,17 +121,8 @@ const toChain = (
 }
 
 /** A chain that predicts target topics (routed.ts). It loads none of the user's code, and fails a record that needs it. */
-export const buildChain = (
-  specs: Specs,
-  resources: ChainResources = {}
-): Effect.Effect<TransformChain | null, TransformError> =>
-  Effect.map(
-    Effect.forEach(
-      specs,
-      (spec) => Effect.flatMap(buildStep(spec, resources), (step) => finishStep(step, spec, specs, resources))
-    ),
-    (steps) => toChain(steps, resources)
-  )
+export const buildChain = (specs: Specs, resources: ChainResources = {}): TransformChain | null =>
+  toChain(specs.map((spec) => finishStep(buildStep(spec, resources), spec, specs, resources)), resources)
 
 export interface LaneChainOptions extends ChainResources {
   readonly onCall?: OnTransformCall
@@ -154,7 +140,7 @@ export const openLaneChains = Effect.fnUntraced(
       const step = yield* openStep(spec, options, errorLog)
       const measured = step.onEnvelope === undefined ? measureCalls(step, onCall) : step.apply
       const apply = limitRetries(measured, readCallSettings(spec).maxRetries, errorLog.nowMs)
-      steps.push(yield* finishStep({ ...step, apply }, spec, specs, options))
+      steps.push(finishStep({ ...step, apply }, spec, specs, options))
     }
     return () => toChain(steps, options, Math.max(...steps.map(({ concurrency = 1 }) => concurrency)))
   }
@@ -168,7 +154,7 @@ export const openCommandChain = Effect.fnUntraced(function*(specs: Specs, resour
   for (const spec of specs) {
     const step = yield* openStep(spec, resources)
     const apply = isUserCode(spec) ? retryInPlace(step.apply, readCallSettings(spec).maxRetries, sleep) : step.apply
-    steps.push(yield* finishStep({ ...step, apply }, spec, specs, resources))
+    steps.push(finishStep({ ...step, apply }, spec, specs, resources))
   }
   return toChain(steps, resources)
 })

@@ -1,9 +1,9 @@
 /** The predicates that read a record's key or value. */
 import { crc32 } from "node:zlib"
 import type { MaskCounts } from "../../metrics/maskCounts.ts"
-import { PatternTimeout } from "../../util/boundedRegex.ts"
+import { boundedRegex, PatternTimeout } from "../../util/boundedRegex.ts"
 import { findDocument, readDocument } from "./fields/documents.ts"
-import { isDottedPath, parsePath } from "./fields/paths.ts"
+import { parsePath } from "./fields/paths.ts"
 import { FieldRules } from "./fields/rules.ts"
 import type { SourceSchemas } from "./fields/sourceSchemas.ts"
 import { UnreadableDocument } from "./fields/unreadable.ts"
@@ -16,16 +16,14 @@ export type ContentTest = (record: MirrorRecord) => boolean | null
 
 /** True if any plain value at the path matches. A mistyped path would drop or pass every record, so it is counted like a mask's. */
 export const makeFieldMatches = (
-  parameters: Parameters,
+  { required }: Parameters,
   name: string,
   counts: MaskCounts,
   schemas: SourceSchemas | null
 ): ContentTest => {
-  const allowed = "one dotted path such as customer.country, without wildcards or brackets"
-  const field = parameters.required("field", allowed)
+  const field = required("field")
   const path = { ...parsePath(field, 0, "report"), matchesObjects: false }
-  if (!isDottedPath(path) || field.includes(",")) parameters.reject("field", allowed)
-  const regex = parameters.regex("pattern")
+  const regex = boundedRegex(required("pattern"))
   let hasMatched = false
   const onValue = (text: string): void => {
     try {
@@ -68,11 +66,8 @@ const hashKey = (key: Buffer): number =>
   )
 
 /** The hash must never change, or a running flow would change its sample. */
-export const makeKeySample = ({ reject, required }: Parameters): ContentTest => {
-  const allowed = "a number from 0 to 100"
-  const percent = Number(required("percent", allowed))
-  if (!(percent >= 0 && percent <= 100)) reject("percent", allowed)
-  const limit = percent / 100 * 2 ** 32
+export const makeKeySample = ({ required }: Parameters): ContentTest => {
+  const limit = Number(required("percent")) / 100 * 2 ** 32
   return ({ key, offset, partition, sourceKey = key }) =>
     mix(sourceKey === null ? crc32(`${partition}@${offset}`) : hashKey(sourceKey)) < limit
 }

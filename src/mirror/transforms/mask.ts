@@ -84,12 +84,9 @@ const makeKeyMask = (parameters: Parameters, options: RuleOptions, schemas: Sour
   const method = parameters.optional("key")
   if (method === "keep") return (_record, key) => key
   if (method === "fields") return aboutKey(makeFieldsKey(options, schemas))
-  if (method !== "hash") return parameters.reject("key", "keep, hash, fields")
-  const hash = options.hash ?? parameters.reject("hash.secret", "the key of the hash")
-  return aboutKey(makeHashedKey(hash, options, schemas))
+  return aboutKey(makeHashedKey(makeHash(parameters.required("hash.secret")), options, schemas))
 }
 
-/** Throws TransformError for an invalid parameter. */
 export const makeMask = (
   parameters: Parameters,
   transform: string,
@@ -97,11 +94,10 @@ export const makeMask = (
   schemas: SourceSchemas | null
 ): Omit<TransformStep, "name"> => {
   const { optional, required } = parameters
-  const listIfSet = (setting: string) => optional(setting) === undefined ? [] : listPaths(parameters, setting)
-  const hashed = listIfSet("hash.fields")
-  const kept = listIfSet("keep").filter((path) => !hashed.includes(path))
+  const hashed = listPaths(parameters, "hash.fields")
+  const kept = listPaths(parameters, "keep").filter((path) => !hashed.includes(path))
   const needsHash = hashed.length > 0 || optional("key") === "hash"
-  const secret = needsHash ? required("hash.secret", "the key of the hash") : null
+  const secret = needsHash ? required("hash.secret") : null
   const options: RuleOptions = {
     paths: [...kept.map(parseKeptPath), ...hashed.map((path, n) => parsePath(path, kept.length + n, "hash"))],
     unlisted: "blank",

@@ -30,7 +30,6 @@ const readType = (value: Buffer, start: number): JsonType | null =>
 
 const SCHEMA_ID_HINT = "is not valid JSON. If it is JSON after a schema id, set schema.id.prefix: true"
 
-/** Throws TransformError for an invalid path. */
 export const makeMaskJson = (parameters: Parameters, transform: string, counts: MaskCounts): ApplyStep => {
   const { optional, required } = parameters
   const keeps = optional("keep") !== undefined
@@ -40,7 +39,7 @@ export const makeMaskJson = (parameters: Parameters, transform: string, counts: 
   const rules = new FieldRules({
     paths: listed.map(keeps ? parseKeptPath : (path, index) => parsePath(path, index, treatment)),
     unlisted: keeps ? treatment : "copy",
-    hash: treatment === "hash" ? makeHash(required("hash.secret", "the key of the hash")) : undefined,
+    hash: treatment === "hash" ? makeHash(required("hash.secret")) : undefined,
     replacement: Buffer.from(JSON.stringify(optional("replacement") ?? ""))
   })
   const allowsSchemaId = optional("schema.id.prefix")?.toLowerCase() === "true"

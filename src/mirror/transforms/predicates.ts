@@ -2,6 +2,7 @@
 import { isMask } from "../../config/transforms.ts"
 import type { PredicateSpec, TransformSpec } from "../../config/types.ts"
 import { MaskCounts } from "../../metrics/maskCounts.ts"
+import { boundedRegex } from "../../util/boundedRegex.ts"
 import { type ContentTest, makeFieldMatches, makeKeySample } from "./contentPredicates.ts"
 import type { SourceSchemas } from "./fields/sourceSchemas.ts"
 import { type Parameters, readParameters } from "./parameters.ts"
@@ -11,12 +12,12 @@ import { waitForSchemas } from "./withFields.ts"
 type EnvelopeTest = (record: Envelope) => boolean
 
 const onEnvelope: Readonly<Record<string, (parameters: Parameters) => EnvelopeTest>> = {
-  TopicNameMatches: (parameters) => {
-    const regex = parameters.regex("pattern")
+  TopicNameMatches: ({ required }) => {
+    const regex = boundedRegex(required("pattern"))
     return (record) => regex.test(record.topic)
   },
   HasHeaderKey: ({ required }) => {
-    const key = Buffer.from(required("name", "a header key"))
+    const key = Buffer.from(required("name"))
     return (record) => record.headers.some((h) => h.key.equals(key))
   },
   RecordIsTombstone: () => (record) => record.value === null
@@ -29,10 +30,10 @@ const onContent: Readonly<Record<string, typeof makeFieldMatches>> = {
 
 export const predicateTypes: ReadonlyArray<string> = [...Object.keys(onEnvelope), ...Object.keys(onContent)]
 
-/** Throws TransformError for an invalid parameter. */
 export const makePredicate = (spec: PredicateSpec): EnvelopeTest => {
-  const parameters = readParameters("predicates", spec)
-  return onEnvelope[spec.type]?.(parameters) ?? parameters.reject("type", predicateTypes.join(", "))
+  const make = onEnvelope[spec.type]
+  if (make === undefined) throw new Error(`${spec.type} is not a predicate on the envelope`)
+  return make(readParameters(spec))
 }
 
 export const withPredicate = (transform: TransformStep, predicate: EnvelopeTest, negate: boolean): TransformStep => {
@@ -62,10 +63,7 @@ const withContentTest = (transform: TransformStep, test: ContentTest, spec: Tran
   }
 }
 
-/**
- * Restricts a transform to the records that match its predicate (with `negate`, that do not). Other records pass unchanged. Throws
- * TransformError for an invalid parameter.
- */
+/** Restricts a transform to the records that match its predicate (with `negate`, that do not). Other records pass unchanged. */
 export const addPredicate = (
   step: TransformStep,
   spec: TransformSpec,
@@ -74,6 +72,6 @@ export const addPredicate = (
 ): TransformStep => {
   const { negate, predicate } = spec
   if (predicate === null) return step
-  const test = onContent[predicate.type]?.(readParameters("predicates", predicate), predicate.name, counts, schemas)
+  const test = onContent[predicate.type]?.(readParameters(predicate), predicate.name, counts, schemas)
   return test === undefined ? withPredicate(step, makePredicate(predicate), negate) : withContentTest(step, test, spec)
 }

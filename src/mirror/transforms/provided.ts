@@ -3,7 +3,7 @@ import { Cause, Context, Effect, type Exit, Layer, Option } from "effect"
 import type { Transform, TransformContext, TransformRecord, TransformResult } from "./api.ts"
 import { CallContext } from "./callContext.ts"
 import type { CalledTransform } from "./calls.ts"
-import { TransformError } from "./parameters.ts"
+import { TransformError } from "./transformError.ts"
 import { copyResult } from "./userRecord.ts"
 
 /** A transform that may also return an Effect. The Effect is interrupted when the context's signal is aborted. */

@@ -4,7 +4,6 @@ import { isRouter, isUserCode } from "../../config/transforms.ts"
 import type { ResolvedFlow, TransformSpec } from "../../config/types.ts"
 import { makeBuiltin } from "./builtin.ts"
 import { makeChain, type TransformChain } from "./chain.ts"
-import { TransformError } from "./parameters.ts"
 import { addPredicate } from "./predicates.ts"
 import type { TransformStep } from "./transform.ts"
 
@@ -42,15 +41,10 @@ const probeTargets = (chain: TransformChain, topic: string): ReadonlyArray<strin
 
 const toStep = (spec: TransformSpec): TransformStep => addPredicate(makeBuiltin(spec), spec)
 
-/** Null if no built-in transform routes or drops records. An invalid one does neither, because it keeps the flow from starting. */
+/** Null if no built-in transform routes or drops records. */
 const buildRouter = (specs: ReadonlyArray<TransformSpec>): TransformChain | null => {
   if (!specs.some((spec) => isRouter(spec) || spec.type === "Filter")) return null
-  try {
-    return makeChain(specs.filter((spec) => !isUserCode(spec)).map(toStep))
-  } catch (error) {
-    if (error instanceof TransformError) return null
-    throw error
-  }
+  return makeChain(specs.filter((spec) => !isUserCode(spec)).map(toStep))
 }
 
 const routers = new WeakMap<ReadonlyArray<TransformSpec>, TransformChain | null>()

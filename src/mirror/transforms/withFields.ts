@@ -1,19 +1,13 @@
 /** What the transforms and predicates that read a record's fields share. */
 import { splitList } from "../../util/text.ts"
-import { isDottedPath, parseKeptPath, parsePath } from "./fields/paths.ts"
 import { SchemaPending } from "./fields/sourceSchemas.ts"
 import type { Parameters } from "./parameters.ts"
 import { copyRecord, type Header, type MirrorRecord } from "./transform.ts"
 
-/** The distinct paths of a parameter. Throws TransformError unless it has some, and all are valid. */
-export const listPaths = ({ optional, reject }: Parameters, setting: string): ReadonlyArray<string> => {
-  const listed = [...new Set(splitList(optional(setting)))]
-  const keeps = setting === "keep"
-  const paths = listed.map((path) => keeps ? parseKeptPath(path, 0) : parsePath(path, 0, "copy"))
-  if (paths.length > 0 && paths.every(isDottedPath)) return listed
-  const wildcards = keeps ? "brackets, and with .* only at the end" : "wildcards or brackets"
-  return reject(setting, `dotted paths such as customer.email, separated by commas, without ${wildcards}`)
-}
+/** The distinct paths of a parameter. */
+export const listPaths = ({ optional }: Parameters, setting: string): ReadonlyArray<string> => [
+  ...new Set(splitList(optional(setting)))
+]
 
 export const withContent = (
   record: MirrorRecord,

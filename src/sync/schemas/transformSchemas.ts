@@ -8,7 +8,7 @@ import {
   openSourceSchemas,
   type SourceSchemas
 } from "../../mirror/transforms/fields/sourceSchemas.ts"
-import { TransformError } from "../../mirror/transforms/parameters.ts"
+import { TransformError } from "../../mirror/transforms/transformError.ts"
 
 const loadRequests = Effect.promise(() => import("./schemaRequests.ts"))
 

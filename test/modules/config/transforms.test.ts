@@ -192,6 +192,54 @@ describe("transforms", () => {
   }
 })
 
+describe("a parameter that could not work is rejected when the file is loaded", () => {
+  const assertRejected = (type: string, params: Plain, line: RegExp) => {
+    const keys = Object.entries({ type, ...params }).map(([key, value]) => [`transforms.t.${key}`, value])
+    return Effect.map(
+      loadFlow({ transforms: "t", ...Object.fromEntries(keys) }),
+      ({ lines }) => assert.deepStrictEqual(lines.map((one) => line.test(one)), [true], lines.join())
+    )
+  }
+
+  it.effect.each([",", "$.a", "a[0].b", "a.*", "a..b"])(
+    "the masked path %s",
+    (fields) => assertRejected("MaskJson", { fields }, /t\.fields is .*allowed: .*without wildcards/)
+  )
+
+  it.effect.each([",", "*", "a.*.b", "a[0].*"])(
+    "the kept path %s",
+    (keep) => assertRejected("Mask", { keep, key: "keep" }, /t\.keep is .*allowed: the dotted paths/)
+  )
+
+  it.effect.each(["x-$2", "x-$${origin}", "x-$", "$&", "x\\"])(
+    "the replacement %s",
+    (replacement) =>
+      assertRejected(
+        "RegexRouter",
+        { regex: "(.*)", replacement },
+        /t\.replacement is .*only groups that regex defines/
+      )
+  )
+
+  it.effect.each(["a", "a:", "a:b:c"])(
+    "the renaming %s",
+    (renames) => assertRejected("RenameHeader", { renames }, /t\.renames is .*allowed: old:new pairs/)
+  )
+
+  it.effect("no header to drop", () => assertRejected("DropHeaders", { headers: "," }, /t\.headers is ","/))
+
+  it.effect.each(["a.*", "a, b"])("the tested field %s", (field) =>
+    Effect.map(
+      loadFlow({
+        predicates: "p",
+        "predicates.p.type": "FieldMatches",
+        "predicates.p.field": field,
+        "predicates.p.pattern": "x"
+      }),
+      ({ lines }) => assert.match(lines.join(), /p\.field is .*allowed: one dotted path/)
+    ))
+})
+
 describe("Mask and the predicates on content", () => {
   const MASK = { transforms: "m", "transforms.m.type": "Mask", "transforms.m.keep": "id", "transforms.m.key": "keep" }
   const SECRET = { "transforms.m.hash.secret": "x".repeat(16) }

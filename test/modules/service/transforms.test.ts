@@ -128,25 +128,6 @@ describe("built-in transforms", () => {
     ]
     assert.strictEqual((await run(specs)).kind, "drop")
   })
-  it("report an invalid parameter with its value and the allowed values", async () => {
-    assert.match(await refused([spec("InsertHeader", { header: "a" })]), /transforms\.t\.value\.literal: is missing/)
-    assert.match(
-      await refused([spec("RegexRouter", { regex: "(", replacement: "x" })]),
-      /transforms\.t\.regex: is "\("; allowed: a regular expression/
-    )
-    for (const replacement of ["x-$2", "x-${origin}", "x-$", "$&", "x\\"]) {
-      assert.match(
-        await refused([spec("RegexRouter", { regex: "(.*)", replacement })]),
-        /transforms\.t\.replacement: is ".*"; allowed: the new topic name, using only groups that regex defines/,
-        replacement
-      )
-    }
-    assert.match(await refused([spec("Frobnicate", {})]), /transforms\.t\.type: is "Frobnicate"; allowed: InsertHeader/)
-    assert.match(
-      await refused([spec("Filter", {}, { predicate: predicate("Nope") })]),
-      /predicates\.p\.type: is "Nope"/
-    )
-  })
 })
 
 describe("a user-defined transform", () => {

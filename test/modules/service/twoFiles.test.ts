@@ -37,7 +37,7 @@ const sideOf = (flows: ReadonlyArray<Plain>, aliases: readonly [string, string] 
     const side: Side = {
       config: resolved,
       flow,
-      chain: yield* buildChain(flow.transforms),
+      chain: buildChain(flow.transforms),
       sourceId: idOf(flow.source),
       targetId: idOf(flow.target)
     }

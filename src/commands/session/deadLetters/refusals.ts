@@ -108,7 +108,7 @@ export const inspectTarget = Effect.fnUntraced(
 const findMaskRefusal = Effect.fnUntraced(function*({ clusters, config, flow, mirrored }: DeadLetterReplay) {
   if (!flow.transforms.some(isMask)) return undefined
   const { controlLog, naming, topics } = yield* readTopicMapping(config, flow, clusters)
-  const chain = yield* buildChain(flow.transforms, { schemas: yield* openTransformSchemas(config, flow, IN_COMMAND) })
+  const chain = buildChain(flow.transforms, { schemas: yield* openTransformSchemas(config, flow, IN_COMMAND) })
   const context = { config, flow, clusters, controlLog, naming, chain }
   const trial = new MaskTrial(context, mirrored)
   yield* trial.tryEnds()

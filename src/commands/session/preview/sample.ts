@@ -147,7 +147,7 @@ export const checkMasks = Effect.fnUntraced(function*(context: SampleContext, ma
   }
   const chain = userCode !== undefined && sample !== undefined
     ? context.chain
-    : yield* buildChain(needed, { masks, schemas: context.chain?.schemas })
+    : buildChain(needed, { masks, schemas: context.chain?.schemas })
   const longestLast = (yield* Effect.catch(listRanges(context), ({ message }) => {
     reportUnchecked(`the masks were not tried: ${message}`)
     return Effect.succeed([])

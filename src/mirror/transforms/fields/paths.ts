@@ -50,10 +50,6 @@ export const parsePath = (path: string, index: number, treatment: Treatment): Fi
   treatment
 })
 
-/** Wildcards and JSONPath would match no field, and so would silently mask nothing. */
-export const isDottedPath = ({ names }: FieldPath): boolean =>
-  names.every((name) => name !== "" && name !== "$" && !/[*[\]]/.test(name))
-
 export const buildPathTree = (paths: ReadonlyArray<FieldPath>): PathNode => {
   let count = 0
   const makeNode = (): PathNode => ({ id: count++, children: new Map(), ending: [], passing: [] })

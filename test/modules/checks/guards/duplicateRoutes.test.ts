@@ -46,8 +46,8 @@ const others = (...flows: ReadonlyArray<Plain>) =>
 const copies = (flows: ReadonlyArray<Plain>) =>
   Effect.gen(function*() {
     const { flows: all } = yield* resolved(flows)
-    const chains = new Map<ResolvedFlow, Effect.Success<ReturnType<typeof buildChain>>>()
-    for (const one of all) chains.set(one, yield* buildChain(one.transforms))
+    const chains = new Map<ResolvedFlow, ReturnType<typeof buildChain>>()
+    for (const one of all) chains.set(one, buildChain(one.transforms))
     const record = { topic: "t", partition: 0, offset: 0, timestamp: 0n, key: null, value: null, headers: [] }
     const open: Array<{ readonly at: string; readonly record: MirrorRecord }> = [{ at: "east", record }]
     const found: Array<string> = []

@@ -49,20 +49,18 @@ describe("FieldMatches", () => {
       () => openFilter("FieldMatches", ACME)({ value: Buffer.from("acme") }),
       /^the value is not valid JSON$/
     )
-    assert.throws(() => openFilter("FieldMatches", { ...ACME, field: "a.*" }), /predicates.it.field: is "a.\*"/)
   })
 
-  it.effect.each([false, true])(
+  it.each([false, true])(
     "lets a tombstone pass a filter, but not a mask (negate: %s)",
-    (negate) =>
-      Effect.gen(function*() {
+    (negate) => {
         const specs = [
           toTransform("f", "Filter", {}, isTenant("a"), negate),
           toTransform("m", "Mask", HASH_KEY, isTenant("a"), negate)
         ]
-        const outcome = (yield* buildChain(specs))?.apply(toRecord({ key: Buffer.from("ada") }))
+        const outcome = buildChain(specs)?.apply(toRecord({ key: Buffer.from("ada") }))
         assert.deepStrictEqual(outcome, { kind: "keep", record: toRecord({ key: Buffer.from(hashText("ada")) }) })
-      })
+      }
   )
 
   it.effect("leaves the target topic predictable behind filters, and names each topic that it may route to", () =>
@@ -71,7 +69,7 @@ describe("FieldMatches", () => {
         toTransform("f", "Filter", {}, isTenant("a"), true),
         toTransform("g", "Filter", {}, isTenant("b"))
       ]
-      assert.strictEqual(predictTargetTopic(yield* buildChain(filters), "orders"), "orders")
+      assert.strictEqual(predictTargetTopic(buildChain(filters), "orders"), "orders")
       const routers = ["a", "b"].map((name) =>
         toTransform(name, "RegexRouter", { regex: "orders", replacement: name }, isTenant(name))
       )
@@ -105,11 +103,10 @@ describe("KeySample", () => {
   it("draws equal keys with different schema ids together", () =>
     assert.deepStrictEqual(draw(10, (key) => Buffer.concat([PREFIX, key])), draw(10)))
 
-  it.effect("uses the source's key after a mask has changed it", () =>
-    Effect.gen(function*() {
+  it("uses the source's key after a mask has changed it", () => {
       const filter = toTransform("f", "Filter", {}, toSpec("p", "KeySample", { percent: "10" }))
-      const chain = yield* buildChain([toTransform("m", "Mask", HASH_KEY, null), filter])
+      const chain = buildChain([toTransform("m", "Mask", HASH_KEY, null), filter])
       const isDropped = (key: Buffer) => (chain!.apply(toRecord({ key })) as { kind: string }).kind === "drop"
       assert.deepStrictEqual(keys.filter(isDropped), draw(10))
-    }))
+    })
 })

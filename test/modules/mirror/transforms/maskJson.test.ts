@@ -1,4 +1,3 @@
-import { Effect } from "effect"
 import * as fc from "fast-check"
 import { createHmac } from "node:crypto"
 import { assert, describe, it } from "vitest"
@@ -66,12 +65,6 @@ describe("MaskJson", () => {
     }
   })
 
-  it("rejects a path in a syntax that would match nothing", () => {
-    for (const fields of [",", "$.a", "a[0].b", "a.*", "a..b"]) {
-      assert.throws(() => makeBuiltin(spec("MaskJson", { fields })), /transforms\.t\.fields: is .*allowed: dotted/)
-    }
-  })
-
   it.each([
     ["a new field", `{"id":1,"mail":"x"}`, "id", `{"id":1}`],
     ["a value that became an object", `{"id":{"mail":"x"},"n":[{"mail":"x"}]}`, "id,n", "{}"],
@@ -128,7 +121,7 @@ describe("MaskJson", () => {
 
   it("keeps the target topic predictable", async () => {
     const specs = [spec("MaskJson", { fields: "a" }), spec("RegexRouter", { regex: ".*", replacement: "all" })]
-    assert.strictEqual(predictTargetTopic(await Effect.runPromise(buildChain(specs)), "orders"), "all")
+    assert.strictEqual(predictTargetTopic(buildChain(specs), "orders"), "all")
   })
 })
 

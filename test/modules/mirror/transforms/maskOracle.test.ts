@@ -70,7 +70,7 @@ const settings = fc.tuple(
 
 const maskAll = (make: typeof makeMaskJson, params: Map<string, string>, values: ReadonlyArray<Buffer>) => {
   const counts = new MaskCounts()
-  const apply = make(readParameters("transforms", { name: "m", type: "MaskJson", params }), "m", counts)
+  const apply = make(readParameters({ name: "m", type: "MaskJson", params }), "m", counts)
   const record = { topic: "t", partition: 0, offset: 0, timestamp: 0n, key: null, headers: [] }
   const results = values.map((bytes) => {
     try {

@@ -18,7 +18,6 @@ import { decodeString, JsonScanner } from "./jsonScanner.ts"
 import {
   buildPathTree,
   descend,
-  isDottedPath,
   parseKeptPath,
   parsePath,
   type PathNode
@@ -72,7 +71,7 @@ const chooseReplacer = ({ optional, required }: Parameters): Replacer => {
   const method = optional("replace.with")
   // A blank object keeps its members, because a schema may require them.
   if (method === "blank") return { enters: ["{"], replace: replaceWithBlank }
-  if (method === "hash") return makeHashReplacer(required("hash.secret", "the key of the hash"))
+  if (method === "hash") return makeHashReplacer(required("hash.secret"))
   const replacement = optional("replacement")
   const json = JSON.stringify(replacement)
   return { enters: [], replace: replacement === undefined ? null : () => json }
@@ -226,16 +225,11 @@ const maskDocument = (bytes: Buffer, paths: PathNode, masking: Masking): Buffer 
   return Buffer.from(head + masked + scanner.takeSpace())
 }
 
-/** Throws TransformError for an invalid path. */
 export const makeTextMask = (parameters: Parameters, transform: string, counts: MaskCounts): ApplyStep => {
   const keeps = parameters.optional("keep") !== undefined
   const setting = keeps ? "keep" : "fields"
   const listed = [...new Set(splitList(parameters.optional(setting)))]
   const paths = listed.map(keeps ? parseKeptPath : (path, index) => parsePath(path, index, "omit"))
-  if (paths.length === 0 || !paths.every(isDottedPath)) {
-    const wildcards = keeps ? "brackets, and with .* only at the end" : "wildcards or brackets"
-    parameters.reject(setting, `dotted paths such as customer.email, separated by commas, without ${wildcards}`)
-  }
   const tree = buildPathTree(paths)
   const replacer = chooseReplacer(parameters)
   const needsSchema = parameters.optional("replace.with") === "hash"
