@@ -234,6 +234,11 @@ const JAVA_EQUIVALENTS: ReadonlyArray<readonly [name: RegExp, instead: string]> 
   [
     /\b(MaskField|ReplaceField)\b/,
     "MaskJson masks or removes the fields of a JSON value, and Mask masks those of any format"
+  ],
+  [
+    /\..*Filter(\$\w+)?$/,
+    "remove its parameters, set the type to Filter, and select the records to drop with a predicate such as FieldMatches. " +
+    "For any other condition, use type module (docs/reference/transforms.md)"
   ]
 ]
 
@@ -241,16 +246,12 @@ const readType = ({ raw, report }: FlowKeys, key: string, table: TypeTable): str
   const value = raw[key]
   const type = typeof value === "string" ? shortType(value.trim()) : null
   if (type !== null && Object.hasOwn(table, type)) return type
-  const instead = JAVA_EQUIVALENTS.find(([name]) => name.test(type ?? ""))?.[1]
-  if (instead !== undefined) {
-    report(key, `${describeValue(value)}; Java classes cannot run here; ${instead}`)
-    return null
-  }
-  const java = type?.includes(".") === true ? "; Java classes cannot run here" : ""
-  report(key, describeValue(value) + java, {
-    allowed: Object.keys(table).join(", "),
-    nearest: type === null ? null : nearest(type.slice(type.lastIndexOf(".") + 1), Object.keys(table))
-  })
+  const instead = table === TRANSFORM_TYPES ? JAVA_EQUIVALENTS.find(([name]) => name.test(type ?? ""))?.[1] : undefined
+  const allowed = Object.keys(table).join(", ")
+  // A class is no misspelling of a built-in type with a similar name, which takes other parameters.
+  if (instead !== undefined) report(key, `${describeValue(value)}; Java classes cannot run here; ${instead}`)
+  else if (type?.includes(".") === true) report(key, `${describeValue(value)}; Java classes cannot run here`, { allowed })
+  else report(key, describeValue(value), { allowed, nearest: type === null ? null : nearest(type, Object.keys(table)) })
   return null
 }
 

@@ -66,7 +66,10 @@ export const toTree = (draft: ImportDraft): ImportedTree => {
   const findProperty = (path: string): Property | undefined => findAround(propertyByPath, path)
   const locate = (problem: ConfigProblem): ConfigProblem => {
     const from = findProperty(problem.path)
-    return { ...problem, path: from?.key ?? toMm2Key(problem.path, draft), line: problem.line ?? from?.line ?? null }
+    // `transforms.a.type` is a key of its own, although its path continues that of `transforms`.
+    const isOwnKey = !propertyByPath.has(problem.path) && /\]\.(transforms|predicates)\./.test(problem.path)
+    const path = from === undefined || isOwnKey ? toMm2Key(problem.path, draft) : from.key
+    return { ...problem, path, line: problem.line ?? from?.line ?? null }
   }
   return {
     tree: { root, line: (path) => findProperty(path)?.line ?? null, written: () => null },

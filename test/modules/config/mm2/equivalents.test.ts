@@ -27,6 +27,54 @@ describe("the equivalent", () => {
       assert.strictEqual(flows[0]?.schemas?.mode, "translate-ids")
     }))
 
+  const parseConnector = (settings: object) =>
+    parseConfig(
+      JSON.stringify({
+        name: "mirror",
+        config: {
+          "connector.class": "org.apache.kafka.connect.mirror.MirrorSourceConnector",
+          "source.cluster.alias": "east",
+          "target.cluster.alias": "west",
+          "source.cluster.bootstrap.servers": "127.0.0.1:1",
+          "target.cluster.bootstrap.servers": "127.0.0.1:2",
+          transforms: "f",
+          ...settings
+        }
+      }),
+      {},
+      "connector.json"
+    )
+
+  it.effect.each(["io.confluent.connect.transforms.Filter$Value", "io.debezium.transforms.Filter", "com.acme.GeoFilter"])(
+    "of %s is a Filter with a predicate, or a module",
+    (type) =>
+      Effect.gen(function*() {
+        const { message } = yield* Effect.flip(
+          parseConnector({ "transforms.f.type": type, "transforms.f.condition": "country == 'de'" })
+        )
+        assert.match(message, /remove its parameters, set the type to Filter.*FieldMatches.*module/)
+        assert.notInclude(message, "did you mean")
+        const half = yield* Effect.flip(parseConnector({ "transforms.f.type": "Filter" }))
+        assert.include(half.message, "transforms.f.predicate is missing")
+        const { flows } = yield* parseConnector({
+          "transforms.f.type": "Filter",
+          "transforms.f.predicate": "p",
+          predicates: "p",
+          "predicates.p.type": "FieldMatches",
+          "predicates.p.field": "country",
+          "predicates.p.pattern": "de"
+        })
+        assert.strictEqual(flows[0]?.transforms[0]?.predicate?.type, "FieldMatches")
+      })
+  )
+
+  it.effect("of another third-party class is not guessed from its name", () =>
+    Effect.gen(function*() {
+      const { message } = yield* Effect.flip(parseConnector({ "transforms.f.type": "com.acme.InsertHeaders" }))
+      assert.match(message, /Java classes cannot run here; allowed: .*module/)
+      assert.notInclude(message, "did you mean")
+    }))
+
   it.effect.each(["", "consumer.override."])(
     "of %sshare.acquisition.lock.timeout.ms in YAML is the group's lock duration",
     (prefix) =>
