@@ -20,6 +20,7 @@ import type { BlockReader } from "./restoreRuns.ts"
 import { type HistoryLink, keyOfLink } from "./run.ts"
 import { failAfter } from "../util/timeout.ts"
 import { Unavailable } from "../flow/errors.ts"
+import { formatMs } from "../util/text.ts"
 
 /** The approximate heap size of a key, a Buffer and their map entry. */
 const ENTRY_BYTES = 300
@@ -136,7 +137,7 @@ export class HistoryReader implements BlockReader {
       if (cached !== undefined) return Effect.succeed(cached)
       if (this.#failure !== null && now - this.#failure.atMs < BACKOFF_MS) return Effect.succeed(null)
       return this.#fetchBatch(link).pipe(
-        failAfter(FETCH_TIMEOUT_MS, `no response within ${FETCH_TIMEOUT_MS} ms`),
+        failAfter(FETCH_TIMEOUT_MS, `no response within ${formatMs(FETCH_TIMEOUT_MS)}`),
         Effect.catch(({ message }) => Effect.as(this.#backOff(message), null))
       )
     }))

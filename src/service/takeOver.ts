@@ -28,6 +28,7 @@ import { json, OnePart, Text } from "../flow/control/fields.ts"
 import type { Election } from "../flow/control/leader.ts"
 import { listProcesses } from "../flow/control/otherProcesses.ts"
 import { type ControlRecords, defineKind, untilDeleted } from "../flow/control/recordKind.ts"
+import { formatMs } from "../util/text.ts"
 
 const RunningLanes = Schema.Struct({
   instance: Text,
@@ -83,7 +84,7 @@ export const evictLanes = Effect.fnUntraced(function*(
         duration: timeoutMs,
         orElse: () =>
           Effect.succeed([{
-            message: `the coordinator of ${subject} did not respond within ${timeoutMs} ms`,
+            message: `the coordinator of ${subject} did not respond within ${formatMs(timeoutMs)}`,
             isRetriable: true
           }])
       })

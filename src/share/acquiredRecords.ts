@@ -13,6 +13,7 @@ import type { OffsetRange, RangeSet } from "../util/offsetRanges.ts"
 import type { SourcePartition } from "../kafka/wire/partitionName.ts"
 import type { AckPart, AckType } from "./ack/ackBatches.ts"
 import { partitionKey } from "./shareSession.ts"
+import { formatMs } from "../util/text.ts"
 
 export interface AcquiredRange extends OffsetRange {
   /** 1 for the first delivery. */
@@ -235,7 +236,7 @@ export class HoldTracker {
     const expired: Array<LostRanges> = []
     for (const hold of this.#holds) {
       if (hold.held.length === 0 || hold.lockEndsAtMs > nowMs) continue
-      expired.push({ hold, ranges: hold.loseAll(`the acquisition lock of ${hold.lockTimeoutMs} ms expired`) })
+      expired.push({ hold, ranges: hold.loseAll(`the acquisition lock of ${formatMs(hold.lockTimeoutMs)} expired`) })
     }
     this.sweep()
     return expired

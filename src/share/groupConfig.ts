@@ -23,6 +23,7 @@ import { incrementalAlterConfigs } from "../kafka/wire/messages/incrementalAlter
 import { isRetriable } from "../kafka/wire/retry.ts"
 import { poll } from "../kafka/wire/poll.ts"
 import * as Code from "../kafka/wire/protocol/errorCodes.ts"
+import { formatMs } from "../util/text.ts"
 
 const OPERATION_SET = 0
 /** Kafka reads this config once, when it initializes a share partition. */
@@ -344,7 +345,7 @@ const awaitPropagation = Effect.fnUntraced(
       }
     })
     yield* poll(checkBrokers, { intervalMs: POLL_INTERVAL_MS, timeoutMs, until: () => waiting.size === 0 })
-    const why = `it was set, but broker ${[...waiting].join(", ")} does not report it after ${timeoutMs} ms`
+    const why = `it was set, but broker ${[...waiting].join(", ")} does not report it after ${formatMs(timeoutMs)}`
     return waiting.size === 0
       ? []
       : changes.map(({ key, to, from }) => ({ key, wanted: to, current: from, why, danger }))

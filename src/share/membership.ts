@@ -23,6 +23,7 @@ import { backoffMs, type ShareConsumerState } from "./consumerState.ts"
 import { NO_SHARE_GROUPS, ShareError } from "./errors.ts"
 import { type ShareHeartbeatAction, classifyShareHeartbeatError } from "./errorActions.ts"
 import * as Code from "../kafka/wire/protocol/errorCodes.ts"
+import { formatMs } from "../util/text.ts"
 
 type Heartbeat = ResponseOf<typeof shareGroupHeartbeat>
 
@@ -276,7 +277,7 @@ export const join = Effect.fnUntraced(
         return yield* new ShareError({
           reason: "refused",
           groupId: core.groupId,
-          what: `the group's coordinator did not let the member join within ${timeoutMs} ms${cause}`
+          what: `the group's coordinator did not let the member join within ${formatMs(timeoutMs)}${cause}`
         })
       }
       yield* Effect.sleep(pauseMs)

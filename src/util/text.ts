@@ -39,6 +39,9 @@ export const wrapWords = (text: string, width: number, indent = ""): ReadonlyArr
   return line === "" ? lines : [...lines, line]
 }
 
+/** A timeout or a short duration: "250 ms", "1.5 s" or "30 s". What remains of a deadline is seldom a whole number. */
+export const formatMs = (ms: number): string => ms < 999.5 ? `${Math.round(ms)} ms` : `${Math.round(ms / 100) / 10} s`
+
 /** "45 s", "12 min" or "3 h 5 min" */
 export const formatSpan = (seconds: number): string => {
   const whole = Math.max(0, Math.floor(seconds))

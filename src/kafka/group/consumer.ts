@@ -43,6 +43,7 @@ import {
 } from "./consumerState.ts"
 import { Signal } from "../../util/signal.ts"
 import { runPositionUpdater } from "./positions/positionUpdater.ts"
+import { formatMs } from "../../util/text.ts"
 
 export interface GroupConsumerOptions {
   readonly cluster: Cluster
@@ -241,7 +242,7 @@ const makeRebalanceHandlers = (
           duration: hookMs,
           orElse: () =>
             Effect.logWarning(
-              `group ${shared.groupId}: in-flight records of revoked partitions did not finish within ${hookMs} ms and are dropped`
+              `group ${shared.groupId}: in-flight records of revoked partitions did not finish within ${formatMs(hookMs)} and are dropped`
             )
         }),
         Effect.andThen(commitBeforeRevoke(commitNow)),

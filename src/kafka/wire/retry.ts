@@ -6,6 +6,7 @@
  */
 import { Clock, Effect, Random } from "effect"
 import { ConnectionError, type WireError } from "./errors.ts"
+import { formatMs } from "../../util/text.ts"
 
 /** Monotonic time in milliseconds, so that deadlines are not affected by changes to the wall clock. */
 export const monotonicMs = (clock: Clock.Clock): number => Number(clock.monotonicTimeNanosUnsafe() / 1000n) / 1000
@@ -53,7 +54,7 @@ const timeoutError = (options: RetryOptions): ConnectionError =>
     address: "cluster",
     kind: "timeout",
     outcome: "unknown",
-    what: `the operation timed out after ${options.timeoutMs} ms`
+    what: `the operation timed out after ${formatMs(options.timeoutMs)}`
   })
 
 /** Runs `effect` until it succeeds, fails with a non-retriable error, or times out. */

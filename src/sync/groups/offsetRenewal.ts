@@ -17,6 +17,7 @@ import { nowMs } from "../../kafka/wire/retry.ts"
 import type { FlowCommands } from "../../flow/state/flowCommands.ts"
 import type { WithCommands } from "../../flow/commands/follower.ts"
 import { commitGroup, forEachBatch, GROUPS_PER_BATCH } from "./groupCommit.ts"
+import { formatMs } from "../../util/text.ts"
 
 const RETENTION = "offsets.retention.minutes"
 /** Short, because the principal may not be allowed to read the retention. */
@@ -42,7 +43,7 @@ const describeFailure = ({ name }: Cluster, id: string, reason: string): string 
 /** Kafka has no conditional commit, so the offsets are read once more just before it, and any that has changed is left alone. */
 const renewGroup = Effect.fnUntraced(function*(target: Cluster, { id, positions }: GroupRenewal) {
   const latest = yield* Effect.timeoutOption(readGroupOffsets(target, id, "consumer"), READ_TIMEOUT_MS)
-  if (latest._tag === "None") return `they could not be read within ${READ_TIMEOUT_MS} ms`
+  if (latest._tag === "None") return `they could not be read within ${formatMs(READ_TIMEOUT_MS)}`
   const unchanged = positions.flatMap((position) => {
     const current = latest.value.get(partitionNameOf(position))
     return current?.offset === position.offset ? [current] : []

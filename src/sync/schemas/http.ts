@@ -6,6 +6,7 @@ import { describeTunnelError } from "../../util/httpProxy.ts"
 import { isObject } from "../../util/json.ts"
 import { RegistryError } from "./registry.ts"
 import { exchange, makeAgent } from "../../kafka/wire/network/httpExchange.ts"
+import { formatMs } from "../../util/text.ts"
 
 export interface HttpRequest {
   readonly method: "GET" | "POST" | "PUT" | "DELETE"
@@ -120,7 +121,7 @@ export const openTransport = Effect.fnUntraced(function*(name: string, connectio
         return describeFailure(thrown)
       }
     }).pipe(
-      Effect.timeoutOrElse({ duration: timeoutMs, orElse: () => Effect.succeed(`no response in ${timeoutMs} ms`) })
+      Effect.timeoutOrElse({ duration: timeoutMs, orElse: () => Effect.succeed(`no response in ${formatMs(timeoutMs)}`) })
     )
 
   const sendWithRetries = Effect.fnUntraced(function*(request: HttpRequest) {

@@ -23,6 +23,7 @@ import { LEDGER_PARTITION } from "./log.ts"
 import { claimsOf } from "./rules.ts"
 import type { BypassPeriod, SlotDone } from "./ledgerState.ts"
 import type { SharedLedger } from "./sharedLedger.ts"
+import { formatMs } from "../../util/text.ts"
 
 /** Some offsets of one source partition. */
 export interface SourceRanges extends SourcePartition {
@@ -61,7 +62,7 @@ export const writeEntries = (
         Effect.map(
           producer.stalls,
           (stalls) =>
-            stalls[0]?.reason ?? `${topic}-${LEDGER_PARTITION} did not acknowledge the write within ${WRITE_MS} ms`
+            stalls[0]?.reason ?? `${topic}-${LEDGER_PARTITION} did not acknowledge the write within ${formatMs(WRITE_MS)}`
         )
     })
   )

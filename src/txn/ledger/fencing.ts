@@ -13,6 +13,7 @@ import { acquireProducerId } from "../producer/initProducerId.ts"
 import type { ProducerRefused } from "../producer/produceErrors.ts"
 import { describeTransaction, isIdle } from "./hanging.ts"
 import type { UndecidedEntry } from "./ledgerState.ts"
+import { formatMs } from "../../util/text.ts"
 
 /** After this long without a fencing the timeouts start over. Otherwise every outage would lengthen them permanently. */
 const RESET_AFTER_MS = 3_600_000
@@ -120,9 +121,7 @@ export const makeFencer = (options: FencerOptions): Effect.Effect<Fencer, never,
         onSuccess: () =>
           log(
             "warn",
-            `transactional id ${transactionalId} was fenced: its open transaction had blocked other lanes for ${
-              timers.of(transactionalId)
-            } ms`
+            `transactional id ${transactionalId} was fenced: its open transaction had blocked other lanes for ${formatMs(timers.of(transactionalId))}`
           ),
         onFailure: (error) =>
           log(

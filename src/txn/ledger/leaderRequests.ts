@@ -13,6 +13,7 @@ import {
 } from "../../kafka/admin/sendToLeaders.ts"
 import { LATEST } from "../../kafka/wire/messages/listOffsets.ts"
 import { partitionNameOf, type TopicPartition } from "../../kafka/wire/partitionName.ts"
+import { formatMs } from "../../util/text.ts"
 
 /** The default request timeout. Callers retry later. */
 export const TIMEOUT_MS = 3_000
@@ -99,7 +100,7 @@ export const queryPartitions = Effect.fnUntraced(function*<P extends TopicPartit
   if (topics._tag === "Failure") {
     const { failure } = topics
     const connectionError = failure._tag === "TimeoutError"
-      ? { message: `no response within ${timeoutMs} ms` }
+      ? { message: `no response within ${formatMs(timeoutMs)}` }
       : connectionErrorOf(failure)
     return { found: [], later: requested, connectionError }
   }

@@ -9,7 +9,7 @@ import { classifyProduceError } from "./errorActions.ts"
 import { partitionNameOf } from "../../kafka/wire/partitionName.ts"
 import { UNKNOWN_TOPIC_ID, UNKNOWN_TOPIC_OR_PARTITION } from "../../kafka/wire/protocol/errorCodes.ts"
 import { plainError } from "../../util/plainError.ts"
-import { dropFinalPeriod } from "../../util/text.ts"
+import { dropFinalPeriod, formatMs } from "../../util/text.ts"
 
 export const Written = Schema.Literals(["no", "unknown"])
 export type Written = typeof Written.Type
@@ -107,7 +107,7 @@ export class DeliveryTimedOut extends Schema.TaggedError<DeliveryTimedOut>()("De
   written: Written
 }) {
   override get message(): string {
-    return `${partitionNameOf(this)}: not confirmed within ${this.afterMs} ms: ${this.reason}`
+    return `${partitionNameOf(this)}: not confirmed within ${formatMs(this.afterMs)}: ${this.reason}`
   }
 }
 

@@ -19,6 +19,7 @@ import { defaultProducerSettings, type ProducerSettings } from "./producerSettin
 import { LeaderCache } from "./leaderCache.ts"
 import type { ProducerIdentity } from "./sequences.ts"
 import { TimedOut } from "../../util/timeout.ts"
+import { formatMs } from "../../util/text.ts"
 
 /** A stalled partition, with a reason for the operator. */
 export interface Stall {
@@ -100,7 +101,7 @@ export const produceWithin = (
     producer.produce(batches),
     Effect.flatMap(
       Effect.delay(producer.stalls, timeoutMs),
-      ([stall]) => Effect.fail(new TimedOut({ what: stall?.reason ?? `no acknowledgement within ${timeoutMs} ms` }))
+      ([stall]) => Effect.fail(new TimedOut({ what: stall?.reason ?? `no acknowledgement within ${formatMs(timeoutMs)}` }))
     )
   )
 

@@ -93,7 +93,7 @@ describe("share group membership", () => {
       const { make } = yield* given(new Array<number>(1000).fill(14))
       const fiber = yield* Effect.forkChild(Effect.flip(Effect.scoped(make)))
       yield* TestClock.adjust(30_000)
-      assert.match((yield* Fiber.join(fiber)).message, /did not let the member join within 5000 ms: .*LOAD_IN_PROGRESS/)
+      assert.match((yield* Fiber.join(fiber)).message, /did not let the member join within 5 s: .*LOAD_IN_PROGRESS/)
     }))
 
   it.effect.each([{ failures: 4, lines: 0 }, { failures: 12, lines: 2 }])(

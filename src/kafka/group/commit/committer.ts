@@ -12,6 +12,7 @@ import type { CommittedPosition, Membership } from "../membership/membership.ts"
 import { fail, type GroupConsumerState } from "../consumerState.ts"
 import { OFFSETS_PER_COMMIT, splitIntoChunks } from "../../admin/chunkRequests.ts"
 import { REBALANCE_IN_PROGRESS } from "../../wire/protocol/errorCodes.ts"
+import { formatMs } from "../../../util/text.ts"
 
 export type CommitOutcome =
   /** Every offset that the lane has confirmed as mirrored is committed. */
@@ -154,6 +155,6 @@ export const commitBeforeLeave = (
     duration: forMs,
     orElse: () =>
       Effect.logWarning(
-        `group ${shared.groupId}: the last positions could not be committed within ${forMs} ms; records since the previous commit will be read again`
+        `group ${shared.groupId}: the last positions could not be committed within ${formatMs(forMs)}; records since the previous commit will be read again`
       )
   }))

@@ -34,6 +34,7 @@ import {
   type NativePosition
 } from "./nativeMember.ts"
 import { toTopicPartitions } from "../position.ts"
+import { formatMs } from "../../../util/text.ts"
 
 export interface ClassicOptions {
   /** librdkafka's configuration, from librdkafkaConf.ts. */
@@ -64,7 +65,7 @@ const withTimeout = (client: NativeMember, operation: string, timeoutMs: number)
   Effect.timeoutOrElse({
     duration: timeoutMs,
     orElse: () =>
-      Effect.fail(client.error(operation, { code: TIMED_OUT, message: `no response within ${timeoutMs} ms` }))
+      Effect.fail(client.error(operation, { code: TIMED_OUT, message: `no response within ${formatMs(timeoutMs)}` }))
   })
 
 const commit = (client: NativeMember): Membership["commit"] => (positions, timeoutMs) =>
@@ -140,7 +141,7 @@ const disconnect = (client: NativeMember, timeoutMs: number): Effect.Effect<void
     duration: timeoutMs,
     orElse: () =>
       Effect.logWarning(
-        `group ${client.groupId}: leaving took longer than ${timeoutMs} ms; the group will notice by its session timeout`
+        `group ${client.groupId}: leaving took longer than ${formatMs(timeoutMs)}; the group will notice by its session timeout`
       )
   }))
 

@@ -10,6 +10,7 @@ import { pluralize } from "../../../util/plural.ts"
 import type { TopicPartition } from "../../wire/partitionName.ts"
 import type { MembershipError } from "../errors.ts"
 import type { Position } from "../position.ts"
+import { formatMs } from "../../../util/text.ts"
 
 /** A committed position with its commit metadata. */
 export interface CommittedPosition extends Position {
@@ -67,6 +68,6 @@ export const finishRevoked = (
       Effect.logWarning(
         `group ${groupId}: releasing ${
           pluralize(partitions.length, "partition")
-        } with unfinished work, because the revocation took longer than ${revokeTimeoutMs} ms`
+        } with unfinished work, because the revocation took longer than ${formatMs(revokeTimeoutMs)}`
       )
   }))

@@ -18,6 +18,7 @@ import type { Security } from "../security/security.ts"
 import { type ClientConfig, type HostPort, type SettingsError, showHostPort } from "../settings.ts"
 import { NOT_COORDINATOR, NOT_LEADER_OR_FOLLOWER } from "../protocol/errorCodes.ts"
 import { CurrentPace, repeatAfterRest } from "../../../util/pace.ts"
+import { formatMs } from "../../../util/text.ts"
 
 // Notices a connection that may lead to the wrong broker, as after a stale DNS record or a load balancer's mistake. Such a
 // connection keeps working, and the metadata keeps naming its address, so nothing else would replace it. Pure.
@@ -332,7 +333,7 @@ export const unsentWithin = <A, R>(
           address,
           kind: "timeout",
           outcome: "unsent",
-          what: `${what} within ${Math.round(timeoutMs)} ms`
+          what: `${what} within ${formatMs(timeoutMs)}`
         })
       )
   }))

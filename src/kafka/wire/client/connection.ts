@@ -37,6 +37,7 @@ import {
 } from "../protocol/schema.ts"
 import type { Security } from "../security/security.ts"
 import { type HostPort, showHostPort } from "../settings.ts"
+import { formatMs } from "../../../util/text.ts"
 
 const NEVER_MS = 2_147_483_647
 const API_VERSIONS = 18
@@ -163,7 +164,7 @@ export class BrokerConnection {
   }
 
   #connectTimedOut(): void {
-    const limit = `within ${this.#options.connectTimeoutMs} ms (socket.connection.setup.timeout.ms)`
+    const limit = `within ${formatMs(this.#options.connectTimeoutMs)} (socket.connection.setup.timeout.ms)`
     if (!this.#isResolved) {
       return this.fail(
         this.#error("resolve", "unsent", `the host name was not resolved ${limit}; check the DNS servers`)
@@ -234,7 +235,7 @@ export class BrokerConnection {
     }
     this.#options.onTimeout?.()
     const hint = request.key === API_VERSIONS ? "; is this a listener of a Kafka broker?" : ""
-    const what = `no response to ${request.name} within ${request.timeoutMs} ms${hint}`
+    const what = `no response to ${request.name} within ${formatMs(request.timeoutMs)}${hint}`
     const outcome = this.#queued.has(pending) ? "unsent" : "unknown"
     this.#take(pending)
     // Close first, so that a caller that retries immediately does not get this connection again.

@@ -14,7 +14,7 @@ import { isObject } from "../../../util/json.ts"
 import { exchange, type ExchangeResponse, makeAgent } from "../network/httpExchange.ts"
 import { ConnectionError } from "../errors.ts"
 import { describeFlaw, hasStrayUserInfo, SettingsError } from "../settings.ts"
-import { formatSpan } from "../../../util/text.ts"
+import { formatMs, formatSpan } from "../../../util/text.ts"
 
 export interface Token {
   readonly text: string
@@ -188,7 +188,7 @@ export const tokenEndpoint = (options: TokenEndpoint): TokenSource => async () =
 
 export const withTimeout = <A>(work: Promise<A>, timeoutMs: number): Promise<A> =>
   new Promise((resolve, reject) => {
-    const timer = setTimeout(() => reject(new Error(`no response within ${timeoutMs} ms`)), timeoutMs).unref()
+    const timer = setTimeout(() => reject(new Error(`no response within ${formatMs(timeoutMs)}`)), timeoutMs).unref()
     void work.then(resolve, reject).finally(() => clearTimeout(timer))
   })
 

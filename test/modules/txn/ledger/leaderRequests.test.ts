@@ -55,7 +55,7 @@ describe("a request to a partition's leader", () => {
   )
 
   itVirtual.each([
-    { does: "hangs", lookup: Effect.never, message: "3000 ms" },
+    { does: "hangs", lookup: Effect.never, message: "within 3 s" },
     { does: "fails", lookup: Effect.fail(UNSENT), message: UNSENT.message }
   ])("is left for later if the metadata request $does", ({ lookup, message }) =>
     Effect.gen(function*() {

@@ -97,7 +97,7 @@ describe("a connection", () => {
     Effect.scoped(Effect.gen(function*() {
       const { opened } = yield* linkTo(() => undefined)
       const patient = yield* Effect.forkChild(Effect.flip(ask(opened)), { startImmediately: true })
-      const late = yield* Effect.flip(ask(opened, "k", 50))
+      const late = yield* Effect.flip(ask(opened, "k", 49.57899999991))
       assert.deepInclude(late, { _tag: "ConnectionError", kind: "timeout", outcome: "unknown" })
       assert.include(late.message, "FindCoordinator within 50 ms")
       assert.deepInclude(yield* Fiber.join(patient), { _tag: "ConnectionError", kind: "closed", outcome: "unknown" })
