@@ -48,7 +48,7 @@ import type { PromoteReport, PromoteRequest } from "./report.ts"
 import { checkReturning, forgetMoves, returnGroups } from "./returnGroups.ts"
 import { recallVerdict } from "./serviceVerdict.ts"
 import { EMPTY_PLAN, type StagePlan } from "./stagePlan.ts"
-import { awaitClients, findLasting, preloadMap } from "./wait.ts"
+import { awaitClients, checkWaitLength, findLasting, preloadMap } from "./wait.ts"
 import type { CommandError } from "../../flow/commands/sender.ts"
 import { readReplacementsIn } from "../../checks/failover/readiness.ts"
 import { movesAnything } from "../../checks/failover/snapshot.ts"
@@ -134,6 +134,8 @@ const DRY_RUN_PHASES = CHECKS.run({ predictDenials }).inOnePhase().phases
 
 /** No operator is asked to stop the clients while a flow has a finding that this would not clear. Each check above belongs here too. */
 const BEFORE_WAITING = EMPTY_PLAN
+  .run({ checkWaitLength })
+  .nextPhase()
   .run({ checkTarget, findStranded, predictDenials, checkLibraries, checkFailback, ...SYNC_TASKS })
   .run({ drainEarly, findDuplicates, findDeletedKeys, checkTimestampType, findLasting, preloadMap })
 

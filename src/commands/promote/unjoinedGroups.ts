@@ -15,7 +15,7 @@ import { partitionNameOf } from "../../kafka/wire/partitionName.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
 
 /** Longer than a minute, which is a common interval of commits and checkpoints. */
-const SILENCE_MS = 75_000
+export const SILENCE_MS = 75_000
 
 interface SeenGroup {
   readonly offsets: string
@@ -25,17 +25,23 @@ interface SeenGroup {
   lags: boolean
 }
 
+const WITHOUT_WAIT = { text: "If you know that the consumers have stopped, run the command without --wait" }
+
 const isUnjoined = ({ kind, protocolType }: ListedGroup): boolean => kind === "consumer" && protocolType === ""
 
 const report = (alias: string, id: string): Finding => {
   const message =
     `group ${id} may still be active on "${alias}": it has unread records, and its consumers do not join it`
-  const remedies = [
-    { text: `Stop the consumers, and let --wait see ${SILENCE_MS / 1000} seconds without a commit` },
-    { text: "If you know that they have stopped, run the command without --wait" }
-  ]
-  return makeFinding("consumers-active", aboutGroup(id), message, { remedies })
+  const stop = { text: `Stop the consumers, and let --wait see ${SILENCE_MS / 1000} seconds without a commit` }
+  return makeFinding("consumers-active", aboutGroup(id), message, { remedies: [stop, WITHOUT_WAIT] })
 }
+
+/** Explains one of these findings by a wait that ends before the group's silence could show anything. */
+export const blameShortWait = (finding: Finding): Finding => ({
+  ...finding,
+  message: `${finding.message}. Only ${SILENCE_MS / 1000} s without a commit show that they have stopped, and --wait ends sooner`,
+  remedies: [{ text: "Run the command with --wait 5m" }, WITHOUT_WAIT]
+})
 
 export class UnjoinedGroups {
   readonly #seen = new Map<string, SeenGroup>()

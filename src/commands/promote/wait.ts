@@ -28,6 +28,7 @@ import { policyOf } from "../runner.ts"
 import { identifyFinding } from "../../checks/failover/readiness/readinessVerdict.ts"
 import { scanForShareGroups } from "./readers.ts"
 import { listAbortedFindings } from "./summary.ts"
+import { blameShortWait, SILENCE_MS } from "./unjoinedGroups.ts"
 
 const POLL_MS = 500
 /** After this many polls that have found new records, a longer pause than any before is likely to be the producers' stop. */
@@ -108,12 +109,27 @@ class ProducerPauses {
 
 const UNJOINED_POLL_MS = 2_000
 
+/** The findings about the lagging groups without members that have not committed since the command began. */
+const findSilent = Effect.fnUntraced(function*(promotion: Promotion) {
+  const active = yield* findUnjoined(promotion, yield* readActivity(promotion))
+  return active.filter(({ subject }) => !promotion.memory.unjoined.hasCommitted(subject.name))
+})
+
+/**
+ * Begins to watch those groups, and refuses if the wait cannot outlast their silence. A consumer that commits may still read to the
+ * end in time, so they get one commit period to show that.
+ */
+export const checkWaitLength: Stage = Effect.fnUntraced(function*(promotion, { topics }) {
+  if (!movesAnything(topics) || (yield* findSilent(promotion)).length === 0) return {}
+  if ((yield* nowMs) + SILENCE_MS <= promotion.deadlineMs) return {}
+  return { findings: (yield* Effect.delay(findSilent(promotion), COMMIT_PERIOD)).map(blameShortWait) }
+})
+
 /** Waits until each lagging group without members has committed or proved idle. So an abandoned one adds nothing to the downtime. */
 const awaitUnjoined = Effect.fnUntraced(function*(promotion: Promotion) {
-  const { deadlineMs, memory, onStep } = promotion
+  const { deadlineMs, onStep } = promotion
   for (let isFirst = true; (yield* nowMs) + UNJOINED_POLL_MS < deadlineMs; isFirst = false) {
-    const active = yield* findUnjoined(promotion, yield* readActivity(promotion))
-    const silent = active.map(({ subject }) => subject.name).filter((id) => !memory.unjoined.hasCommitted(id))
+    const silent = (yield* findSilent(promotion)).map(({ subject }) => subject.name)
     if (silent.length === 0) return
     if (isFirst) onStep(`checking for over a minute whether groups without members still commit: ${listFirst(silent)}`)
     yield* Effect.sleep(UNJOINED_POLL_MS)
