@@ -250,8 +250,11 @@ const readType = ({ raw, report }: FlowKeys, key: string, table: TypeTable): str
   const allowed = Object.keys(table).join(", ")
   // A class is no misspelling of a built-in type with a similar name, which takes other parameters.
   if (instead !== undefined) report(key, `${describeValue(value)}; Java classes cannot run here; ${instead}`)
-  else if (type?.includes(".") === true) report(key, `${describeValue(value)}; Java classes cannot run here`, { allowed })
-  else report(key, describeValue(value), { allowed, nearest: type === null ? null : nearest(type, Object.keys(table)) })
+  else if (type?.includes(".") === true) {
+    report(key, `${describeValue(value)}; Java classes cannot run here`, { allowed })
+  } else {
+    report(key, describeValue(value), { allowed, nearest: type === null ? null : nearest(type, Object.keys(table)) })
+  }
   return null
 }
 

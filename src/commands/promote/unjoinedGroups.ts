@@ -39,7 +39,9 @@ const report = (alias: string, id: string): Finding => {
 /** Explains one of these findings by a wait that ends before the group's silence could show anything. */
 export const blameShortWait = (finding: Finding): Finding => ({
   ...finding,
-  message: `${finding.message}. Only ${SILENCE_MS / 1000} s without a commit show that they have stopped, and --wait ends sooner`,
+  message: `${finding.message}. Only ${
+    SILENCE_MS / 1000
+  } s without a commit show that they have stopped, and --wait ends sooner`,
   remedies: [{ text: "Run the command with --wait 5m" }, WITHOUT_WAIT]
 })
 

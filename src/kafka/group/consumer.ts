@@ -242,7 +242,9 @@ const makeRebalanceHandlers = (
           duration: hookMs,
           orElse: () =>
             Effect.logWarning(
-              `group ${shared.groupId}: in-flight records of revoked partitions did not finish within ${formatMs(hookMs)} and are dropped`
+              `group ${shared.groupId}: in-flight records of revoked partitions did not finish within ${
+                formatMs(hookMs)
+              } and are dropped`
             )
         }),
         Effect.andThen(commitBeforeRevoke(commitNow)),

@@ -121,7 +121,10 @@ export const openTransport = Effect.fnUntraced(function*(name: string, connectio
         return describeFailure(thrown)
       }
     }).pipe(
-      Effect.timeoutOrElse({ duration: timeoutMs, orElse: () => Effect.succeed(`no response in ${formatMs(timeoutMs)}`) })
+      Effect.timeoutOrElse({
+        duration: timeoutMs,
+        orElse: () => Effect.succeed(`no response in ${formatMs(timeoutMs)}`)
+      })
     )
 
   const sendWithRetries = Effect.fnUntraced(function*(request: HttpRequest) {

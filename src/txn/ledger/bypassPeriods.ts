@@ -62,7 +62,8 @@ export const writeEntries = (
         Effect.map(
           producer.stalls,
           (stalls) =>
-            stalls[0]?.reason ?? `${topic}-${LEDGER_PARTITION} did not acknowledge the write within ${formatMs(WRITE_MS)}`
+            stalls[0]?.reason ??
+              `${topic}-${LEDGER_PARTITION} did not acknowledge the write within ${formatMs(WRITE_MS)}`
         )
     })
   )

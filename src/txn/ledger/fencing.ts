@@ -121,7 +121,9 @@ export const makeFencer = (options: FencerOptions): Effect.Effect<Fencer, never,
         onSuccess: () =>
           log(
             "warn",
-            `transactional id ${transactionalId} was fenced: its open transaction had blocked other lanes for ${formatMs(timers.of(transactionalId))}`
+            `transactional id ${transactionalId} was fenced: its open transaction had blocked other lanes for ${
+              formatMs(timers.of(transactionalId))
+            }`
           ),
         onFailure: (error) =>
           log(

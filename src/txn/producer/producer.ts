@@ -101,7 +101,8 @@ export const produceWithin = (
     producer.produce(batches),
     Effect.flatMap(
       Effect.delay(producer.stalls, timeoutMs),
-      ([stall]) => Effect.fail(new TimedOut({ what: stall?.reason ?? `no acknowledgement within ${formatMs(timeoutMs)}` }))
+      ([stall]) =>
+        Effect.fail(new TimedOut({ what: stall?.reason ?? `no acknowledgement within ${formatMs(timeoutMs)}` }))
     )
   )
 

@@ -206,7 +206,7 @@ describe("a parameter that could not work is rejected when the file is loaded", 
     (fields) => assertRejected("MaskJson", { fields }, /t\.fields is .*allowed: .*without wildcards/)
   )
 
-  it.effect.each([",", "*", "a.*.b", "a[0].*"])(
+  it.effect.each([",", "*", ".*", "a.*.b", "a*", "a.**", "a[0].*"])(
     "the kept path %s",
     (keep) => assertRejected("Mask", { keep, key: "keep" }, /t\.keep is .*allowed: the dotted paths/)
   )

@@ -155,6 +155,8 @@ export const commitBeforeLeave = (
     duration: forMs,
     orElse: () =>
       Effect.logWarning(
-        `group ${shared.groupId}: the last positions could not be committed within ${formatMs(forMs)}; records since the previous commit will be read again`
+        `group ${shared.groupId}: the last positions could not be committed within ${
+          formatMs(forMs)
+        }; records since the previous commit will be read again`
       )
   }))

@@ -141,7 +141,9 @@ const disconnect = (client: NativeMember, timeoutMs: number): Effect.Effect<void
     duration: timeoutMs,
     orElse: () =>
       Effect.logWarning(
-        `group ${client.groupId}: leaving took longer than ${formatMs(timeoutMs)}; the group will notice by its session timeout`
+        `group ${client.groupId}: leaving took longer than ${
+          formatMs(timeoutMs)
+        }; the group will notice by its session timeout`
       )
   }))
 

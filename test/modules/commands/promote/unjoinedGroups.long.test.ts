@@ -56,22 +56,28 @@ itVirtual(
     })
 )
 
-itVirtual("refuses a wait that is too short without sitting it out, and the advised wait succeeds", () =>
-  Effect.gen(function*() {
-    const { run, west } = yield* makeWorld
-    const deadlineMs = (yield* Clock.currentTimeMillis) + 60_000
-    const { message, remedies } = (yield* run("promote --wait 60s", 1)).find("consumers-active", "batch")
-    assert.isBelow(yield* Clock.currentTimeMillis, deadlineMs - 45_000)
-    assert.include(message, "75 s without a commit")
-    yield* run(`promote ${/--wait \w+/.exec(remedies[0]!.text)![0]}`)
-    assert.strictEqual(west.unread("batch", "orders"), "bcdef")
-  }))
+itVirtual(
+  "refuses a wait that is too short without sitting it out, and the advised wait succeeds",
+  () =>
+    Effect.gen(function*() {
+      const { run, west } = yield* makeWorld
+      const deadlineMs = (yield* Clock.currentTimeMillis) + 60_000
+      const { message, remedies } = (yield* run("promote --wait 60s", 1)).find("consumers-active", "batch")
+      assert.isBelow(yield* Clock.currentTimeMillis, deadlineMs - 45_000)
+      assert.include(message, "75 s without a commit")
+      yield* run(`promote ${/--wait \w+/.exec(remedies[0]!.text)![0]}`)
+      assert.strictEqual(west.unread("batch", "orders"), "bcdef")
+    })
+)
 
-itVirtual("a short wait is enough for a consumer that commits often and reads to the end", () =>
-  Effect.gen(function*() {
-    const { east, run, west } = yield* makeWorld
-    const command = yield* Effect.forkChild(run("promote --group batch --to west --wait 60s"))
-    for (const letter of "bcdef") yield* Effect.delay(east.consumeThrough("batch", "orders", letter), "5 seconds")
-    yield* Fiber.join(command)
-    assert.strictEqual(west.unread("batch", "orders"), "")
-  }))
+itVirtual(
+  "a short wait is enough for a consumer that commits often and reads to the end",
+  () =>
+    Effect.gen(function*() {
+      const { east, run, west } = yield* makeWorld
+      const command = yield* Effect.forkChild(run("promote --group batch --to west --wait 60s"))
+      for (const letter of "bcdef") yield* Effect.delay(east.consumeThrough("batch", "orders", letter), "5 seconds")
+      yield* Fiber.join(command)
+      assert.strictEqual(west.unread("batch", "orders"), "")
+    })
+)

@@ -45,7 +45,11 @@ describe("the equivalent", () => {
       "connector.json"
     )
 
-  it.effect.each(["io.confluent.connect.transforms.Filter$Value", "io.debezium.transforms.Filter", "com.acme.GeoFilter"])(
+  it.effect.each([
+    "io.confluent.connect.transforms.Filter$Value",
+    "io.debezium.transforms.Filter",
+    "com.acme.GeoFilter"
+  ])(
     "of %s is a Filter with a predicate, or a module",
     (type) =>
       Effect.gen(function*() {

@@ -54,13 +54,13 @@ describe("FieldMatches", () => {
   it.each([false, true])(
     "lets a tombstone pass a filter, but not a mask (negate: %s)",
     (negate) => {
-        const specs = [
-          toTransform("f", "Filter", {}, isTenant("a"), negate),
-          toTransform("m", "Mask", HASH_KEY, isTenant("a"), negate)
-        ]
-        const outcome = buildChain(specs)?.apply(toRecord({ key: Buffer.from("ada") }))
-        assert.deepStrictEqual(outcome, { kind: "keep", record: toRecord({ key: Buffer.from(hashText("ada")) }) })
-      }
+      const specs = [
+        toTransform("f", "Filter", {}, isTenant("a"), negate),
+        toTransform("m", "Mask", HASH_KEY, isTenant("a"), negate)
+      ]
+      const outcome = buildChain(specs)?.apply(toRecord({ key: Buffer.from("ada") }))
+      assert.deepStrictEqual(outcome, { kind: "keep", record: toRecord({ key: Buffer.from(hashText("ada")) }) })
+    }
   )
 
   it.effect("leaves the target topic predictable behind filters, and names each topic that it may route to", () =>
@@ -104,9 +104,9 @@ describe("KeySample", () => {
     assert.deepStrictEqual(draw(10, (key) => Buffer.concat([PREFIX, key])), draw(10)))
 
   it("uses the source's key after a mask has changed it", () => {
-      const filter = toTransform("f", "Filter", {}, toSpec("p", "KeySample", { percent: "10" }))
-      const chain = buildChain([toTransform("m", "Mask", HASH_KEY, null), filter])
-      const isDropped = (key: Buffer) => (chain!.apply(toRecord({ key })) as { kind: string }).kind === "drop"
-      assert.deepStrictEqual(keys.filter(isDropped), draw(10))
-    })
+    const filter = toTransform("f", "Filter", {}, toSpec("p", "KeySample", { percent: "10" }))
+    const chain = buildChain([toTransform("m", "Mask", HASH_KEY, null), filter])
+    const isDropped = (key: Buffer) => (chain!.apply(toRecord({ key })) as { kind: string }).kind === "drop"
+    assert.deepStrictEqual(keys.filter(isDropped), draw(10))
+  })
 })

@@ -78,10 +78,6 @@ describe("MaskJson", () => {
     ["nothing of a whole object", `{"a":{"b":[{"c":1}]},"d":1}`, "a.*", `{"a":{"b":[{"c":1}]}}`]
   ])("with keep, masks %s", (_, text, keep, expected) => assert.strictEqual(maskWith(text, { keep }), expected))
 
-  it("rejects any other wildcard in keep", () => {
-    for (const keep of ["*", ".*", "a.*.b", "a*", "a.**"]) assert.throws(() => maskWith("{}", { keep }), /keep: is/)
-  })
-
   it("can keep each value's type, and null", () =>
     assert.strictEqual(
       maskWith(`{"s":"x","n":-1.5,"b":true,"z":null,"l":[1],"o":{"n":7}}`, { keep: "id", ...BLANK }),
