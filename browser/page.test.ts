@@ -156,7 +156,7 @@ layer(Chromium.layer)("the page", (it) => {
       assert.strictEqual(yield* promised(() => commands.count()), 0)
       yield* promised(() => page.locator(".cause > summary", { hasText: "nightly" }).press("Enter"))
       yield* promised(() => page.screenshot({ path: join(pictures, "cause-open.png") }))
-      const problems = FIVE_CAUSES.problems.filter(({ owner }) => owner.shownAs !== "partition")
+      const problems = FIVE_CAUSES.problems.filter(({ code }) => code !== "partition-blocked")
       stand.status = toDocument({ ...FIVE_CAUSES, problems })
       yield* waited("a cause to end", async () => await page.locator(".cause").count() === 4)
       assert.match((yield* promised(() => commands.allInnerTexts())).join(), /--group nightly.*--group billing/)

@@ -35,9 +35,11 @@ export const FINDING_CODES = Object.keys(CATALOG).sort() as ReadonlyArray<Findin
 /** The values of `--allow`. */
 export const ACCEPTABLE_CODES: ReadonlyArray<FindingCode> = FINDING_CODES.filter((code) => CATALOG[code].accept?.flag)
 
+export const isKnownCode = (code: string): code is FindingCode => Object.hasOwn(CATALOG, code)
+
 /** Undefined for a code that this release does not know. The leader that has stored a finding may run a later one. */
 export const findDefinition = (code: string): FindingDefinition | undefined =>
-  Object.hasOwn(CATALOG, code) ? CATALOG[code as FindingCode] : undefined
+  isKnownCode(code) ? CATALOG[code] : undefined
 
 /** Whether the finding is normal while clients run, and may clear once they have stopped and the flow has caught up. */
 export const isTransient = (code: FindingCode): boolean =>

@@ -102,6 +102,10 @@ interface StatusTraits {
   readonly isOutage?: true
   /** It keeps records of its topic from the target. Such findings about one topic have one cause. */
   readonly stallsTopic?: true
+  /** It shows that the mirror is denied its subject, which explains why that topic's partitions are blocked. */
+  readonly showsDenial?: true
+  /** While it lasts, groups are not known to be synced. */
+  readonly stopsSync?: true
   /** It causes the findings with these codes. */
   readonly explains?: ReadonlyArray<string>
   /** Its findings share a headline only if one task has reported them, or only if they have the same error. */

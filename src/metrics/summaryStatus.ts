@@ -3,6 +3,8 @@ import { Schema } from "effect"
 import { AdviceStatus } from "./failoverStatus.ts"
 
 export const CauseStatus = Schema.Struct({
+  /** The code of the finding that gives the headline. A service of release 0.12.0 sends none. */
+  code: Schema.optionalKey(Schema.String),
   /** A problem stops records or a failover. */
   severity: Schema.Literals(["problem", "warning"]),
   headline: Schema.String,

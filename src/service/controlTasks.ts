@@ -10,7 +10,7 @@ import { syncDeadLetterRetention } from "../sync/configs/deadLetterRetention.ts"
 import { makeDeleteSync } from "../sync/configs/deletions.ts"
 import { readConfigHistories } from "../sync/configs/configHistory.ts"
 import { syncTopicConfigs } from "../sync/configs/configSync.ts"
-import { type ControlTask, toProblem } from "../flow/control/tasks.ts"
+import { type ControlTask, makeTaskReport } from "../flow/control/tasks.ts"
 import type { PeriodicCheck } from "../flow/status/periodicCheck.ts"
 import type { ConnectedFlow } from "../topics/connectedFlow.ts"
 import { omitHeartbeats } from "../topics/deadLetterTopic.ts"
@@ -22,6 +22,7 @@ import type { Log } from "../util/log.ts"
 import type { SelectIntact } from "../integrity/differences/onlyCopies.ts"
 import { LAST_REFRESH, makePermission } from "../topics/permission.ts"
 import { ACL_APIS, CONFIG_APIS, forgetAfterSync } from "../flow/control/unansweredRequests.ts"
+import { aboutFlow, makeFindings } from "../flow/findings/finding.ts"
 
 export interface ControlParts extends ConnectedFlow {
   readonly follower: Pick<CommandFollower, "commands" | "withCommands">
@@ -44,7 +45,8 @@ const syncManaged = Effect.fnUntraced(
   function*(parts: ControlParts, what: string, sync: (own: ManagedTargets) => ControlTask["pass"]) {
     const own = yield* findManagedTargets(parts, parts.topics.list)
     const report = yield* sync(own)
-    return { ...report, notes: [...report.notes, ...own.describeUnmanaged(what)] }
+    const unmanaged = makeFindings("task-note", aboutFlow(parts.flow.name), own.describeUnmanaged(what))
+    return { ...report, notes: [...report.notes, ...unmanaged] }
   }
 )
 
@@ -79,12 +81,9 @@ const makeConfigTask = (parts: ControlParts): ControlTask => {
       controlLog.cached(),
       flow.deadLetter?.topic
     )
-    return {
-      ...report,
-      changed: report.changed + deadLetters.changed,
-      problems: [...report.problems, ...deadLetters.problems],
-      notes: [...report.notes, ...merged.notes]
-    }
+    const problems = [...report.problems, ...deadLetters.problems]
+    const general = makeTaskReport(flow.name, report.changed + deadLetters.changed, problems, merged.notes)
+    return { ...general, problems: [...general.problems, ...report.held] }
   })
   return {
     name: "settings",
@@ -102,6 +101,11 @@ const makeAclTask = (parts: ControlParts): ControlTask => {
       syncAcls({ config, flow, clusters, controlLog, ...own, withCommands, onChange }),
       (error) => error._tag === "BrokerError" && isDenied(error) && !copiesAll(flow),
       ({ message }) => Effect.succeed({ changed: 0, problems: [message], notes: [] })
+    ).pipe(
+      Effect.map((report) => ({
+        ...report,
+        problems: makeFindings("task-failed", aboutFlow(flow.name), report.problems)
+      }))
     )
   const pass = forgetAfterSync(controlLog, ACL_APIS, syncManaged(parts, "ACLs", sync))
   return { name: "acls", intervalMs: flow.control.syncAclsIntervalMs, pass }
@@ -113,7 +117,7 @@ export const makeProtectionCheck = (
 ): PeriodicCheck => ({
   owner: "protection",
   check: Effect.suspend(() => protectOwnTopics(parts, parts.topics.list, parts.log)).pipe(
-    Effect.map(({ problems }) => problems.map(toProblem))
+    Effect.map(({ problems }) => problems)
   ),
   wait: Effect.sleep(parts.flow.control.syncAclsIntervalMs),
   nextChange: () => parts.topics.changed.next

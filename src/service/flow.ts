@@ -170,8 +170,15 @@ const refreshTopics = Effect.fnUntraced(function*(progress: ProgressTracker) {
     const due = isWaiting ? Effect.sleep(Math.min(intervalMs, RETRY_MISSING_MS)) : rest(intervalMs)
     yield* Effect.raceAllFirst([due, needsRefresh.await, follower.until(({ turns }) => turns !== directions)])
   })
-  const purpose = "refresh the topics"
-  return yield* runCheck(state, { owner: TOPIC_REFRESH, purpose, uses: FLOW_ENDS, check, wait, waitsFirst: true })
+  return yield* runCheck(state, {
+    owner: TOPIC_REFRESH,
+    failureCode: "flow-blocked",
+    purpose: "refresh the topics",
+    uses: FLOW_ENDS,
+    check,
+    wait,
+    waitsFirst: true
+  })
 })
 
 /** A member cannot join a group without a topic. */

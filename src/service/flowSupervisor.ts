@@ -13,7 +13,7 @@ import {
   type Scope,
   Tracer
 } from "effect"
-import { toAdvice } from "../flow/findings/remedy.ts"
+import { findFindingIn, toAdvice } from "../flow/findings/remedy.ts"
 import { PackageUnavailable } from "../util/lazyRequire.ts"
 import { pluralize } from "../util/plural.ts"
 import {
@@ -30,10 +30,9 @@ import { ControlTopicUnreadable } from "../flow/control/controlAccess.ts"
 import type { FlowHandle } from "./flowHandle.ts"
 import type { FlowState } from "../flow/status/flowState.ts"
 import type { FlowError } from "./errors.ts"
-import { findCause } from "../flow/findings/finding.ts"
+import { aboutFlow, findCause, type Finding, makeFinding } from "../flow/findings/finding.ts"
 import { unwrapThrown } from "../mirror/transforms/userErrors.ts"
 import { makeLog } from "../util/log.ts"
-import type { FlowProblem } from "../flow/status/problems.ts"
 import { CurrentPace, Pace } from "../util/pace.ts"
 
 export interface Supervised {
@@ -93,22 +92,23 @@ const repeatRuns = Effect.fnUntraced(function*(supervised: Supervised, supervisi
     const { endedAtMs, error, reaction, reason } = failed
     lastError = error
     yield* recordFailure(supervised, failed, supervision.outageAdvice)
+    const finding = toFinding(state.name, failed)
     switch (reaction) {
       case "await-operator":
-        state.setState("failed", toProblem(failed), endedAtMs)
+        state.setState("failed", finding, endedAtMs)
         if (!isServiceFailing(supervision.all())) yield* Effect.logError(`the flow has stopped: ${reason}`)
         return
       case "change-guarantee":
-        state.setState("retrying", toProblem(failed), endedAtMs)
+        state.setState("retrying", finding, endedAtMs)
         yield* Effect.logWarning(`restarting the flow because its guarantee changes: ${reason}`)
         continue
       case "restart-at-once":
-        state.setState("starting", reason, endedAtMs)
+        state.setState("starting", finding, endedAtMs)
         yield* Effect.logInfo(reason)
         continue
       case "await-cluster":
       case "back-off": {
-        state.setState("retrying", toProblem(failed), endedAtMs)
+        state.setState("retrying", finding, endedAtMs)
         if (hasNoFlowStarted(supervision.all())) return
         const delayMs = yield* nextDelayMs(failed)
         const outcome = reaction === "await-cluster" ? "waits for a cluster, and tries again" : "failed and restarts"
@@ -201,9 +201,14 @@ export const hasNoFlowStarted = (all: ReadonlyArray<Supervised>): boolean =>
 const isServiceFailing = (all: ReadonlyArray<Supervised>): boolean =>
   hasNoFlowStarted(all) || (all.length > 0 && all.every(({ handle }) => handle.state.state === "failed"))
 
-const toProblem = ({ error, reason }: FailedRun): FlowProblem => {
-  const advice = error instanceof Error ? toAdvice(error) : null
-  return { ...advice?.remedies.length ? advice : { message: reason }, cause: findCause(error) }
+/** A refusal keeps the code with which `check` announces it. */
+const toFinding = (flow: string, { error, reaction, reason }: FailedRun): Finding => {
+  const advice = error instanceof Error ? toAdvice(error) : { message: reason, remedies: [] }
+  const general = reaction === "await-operator" ? "flow-failed" : "flow-not-running"
+  const { code, subject } = (error instanceof Error ? findFindingIn(error) : null) ??
+    { code: general, subject: aboutFlow(flow) }
+  const { message, remedies } = advice.remedies.length > 0 ? advice : { ...advice, message: reason }
+  return makeFinding(code, subject, message, { remedies, cause: findCause(error) })
 }
 
 const describeCause = (cause: Cause.Cause<unknown>): string => {

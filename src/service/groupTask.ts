@@ -23,6 +23,7 @@ import { nowMs } from "../kafka/wire/retry.ts"
 import { listStoredGroups, readStoredGroups } from "../flow/state/groups.ts"
 import { listReachableGroups } from "../kafka/admin/groups.ts"
 import { makeHandOverReader } from "../sync/groups/handOvers.ts"
+import { aboutFlow, makeFindings } from "../flow/findings/finding.ts"
 
 export interface GroupTaskOptions
   extends TranslatedFlow, Pick<GroupSyncOptions, "findIntact" | "synced" | "translator">
@@ -79,7 +80,10 @@ export const makeGroupTask = (options: GroupTaskOptions): GroupTask => {
     if (Result.isFailure(result)) yield* options.synced.withheld.flush()
     const unrenewed = flow.offsets.syncGroups ? yield* renew(readRenewalScope) : []
     const report = yield* Effect.fromResult(result)
-    return { ...report, problems: [...report.problems, ...unrenewed] }
+    return {
+      ...report,
+      problems: [...report.problems, ...makeFindings("task-failed", aboutFlow(flow.name), unrenewed)]
+    }
   }).pipe(skipAvoidedBrokers)
 
   // It shares the translator with group sync, which would wait whenever it waits for a broker.

@@ -18,7 +18,7 @@ import { connectFlow, type FlowClusters } from "../flow/connect.ts"
 import { claimInstance } from "./instanceId.ts"
 import type { Log } from "../util/log.ts"
 import { partitionName } from "../kafka/wire/partitionName.ts"
-import { aboutTopic, describeForLog } from "../flow/findings/finding.ts"
+import { aboutFlow, aboutTopic, describeForLog, makeFinding } from "../flow/findings/finding.ts"
 import { BROKER_RESTART_MS, FLOW_ENDS } from "../flow/status/brokerProblems.ts"
 import { GATHER_MS } from "../flow/status/flowState.ts"
 import type { ProblemOwner } from "../flow/status/problems.ts"
@@ -66,7 +66,6 @@ const fetchBothFeatures = ({ source, target }: FlowClusters): Effect.Effect<stri
 /** A partition accepts no record while its leader restarts or changes, and the producer gets past that by itself. */
 const TARGET_PARTITIONS: ProblemOwner = {
   name: "target partitions",
-  shownAs: "stall",
   graceMs: BROKER_RESTART_MS,
   quietMs: GATHER_MS,
   describeEnd: (subjects) => `the flow no longer waits for ${subjects} on the target`
@@ -74,7 +73,6 @@ const TARGET_PARTITIONS: ProblemOwner = {
 
 const COORDINATORS: ProblemOwner = {
   name: "transaction coordinators",
-  shownAs: "stall",
   quietMs: GATHER_MS,
   describeEnd: () => "the target's transaction coordinators are responding again"
 }
@@ -97,13 +95,15 @@ export const openGuarantee = Effect.fnUntraced(function*(
     onStall: ({ partition, reason, topic }) => {
       const name = partitionName(topic, partition)
       const message = `${name} on "${flow.target}" is not accepting records: ${reason}`
-      state.problems.report(TARGET_PARTITIONS, [{ subject: aboutTopic(topic), partition, message, cause }], name)
+      const finding = makeFinding("flow-blocked", aboutTopic(topic), message, { partition, cause })
+      state.problems.report(TARGET_PARTITIONS, [finding], name)
     },
     onRecover: (topic, partition) => state.problems.report(TARGET_PARTITIONS, [], partitionName(topic, partition)),
     onWaiting: (transactionalId, reason) => {
       const what = `the transaction coordinator of ${transactionalId} on "${flow.target}"`
       const message = `${what} is not responding; the lane keeps retrying: ${reason}`
-      state.problems.report(COORDINATORS, reason === null ? [] : [{ message, cause }], transactionalId)
+      const finding = makeFinding("flow-blocked", aboutFlow(flow.name), message, { cause })
+      state.problems.report(COORDINATORS, reason === null ? [] : [finding], transactionalId)
     }
   }
   const listener: StartListener<RefusalError> = {

@@ -16,6 +16,7 @@ import { OpenTransactions } from "../progress/lag/openTransactions.ts"
 import type { FlowState } from "../flow/status/flowState.ts"
 import { runCheck } from "../flow/status/periodicCheck.ts"
 import type { Log } from "../util/log.ts"
+import { aboutFlow, makeFinding } from "../flow/findings/finding.ts"
 
 export interface HangingWatchOptions {
   readonly target: Cluster
@@ -62,10 +63,13 @@ export const watchHangingTransactions = (options: HangingWatchOptions): Effect.E
       isOrphaned: ({ partition, start, topic }) => start < (stuck.get(partitionName(topic, partition)) ?? 0),
       log: logOnce
     }, stalledPartitions)
-    return [...stuck.keys()].map((name) => ({
-      message:
+    return [...stuck.keys()].map((name) =>
+      makeFinding(
+        "task-failed",
+        aboutFlow(flow),
         `an open transaction keeps read_committed consumers of ${name} on "${target.name}" from reading on. Find it with kafka-transactions.sh describe-producers`
-    }))
+      )
+    )
   })
   return runCheck(state, {
     owner: "target-transactions",

@@ -18,6 +18,7 @@ import { Clusters, Control, Flow, Ledger, OffsetMapping, Routing, Topics, Trunca
 import { CONTROL_TOPIC } from "../checks/failover/readiness/serviceFindings.ts"
 import { makeEqualLogCheck } from "../integrity/equal/sourceHistory.ts"
 import { toSelectIntact } from "../integrity/truncation/intactLogs.ts"
+import { aboutFlow, makeFinding } from "../flow/findings/finding.ts"
 
 const CONTROL_TOPIC_CHECK_MS = 5_000
 
@@ -25,7 +26,8 @@ const CONTROL_TOPIC_CHECK_MS = 5_000
 const checkControlTopic = Effect.gen(function*() {
   const reason = (yield* Control).controlLog.problem()
   const message = `commands such as pause and skip cannot reach the flow: ${reason}`
-  return reason === null ? [] : [{ message, cause: { cluster: "target" } }]
+  const flow = aboutFlow((yield* Flow).flow.name)
+  return reason === null ? [] : [makeFinding("control-topic-unusable", flow, message, { cause: { cluster: "target" } })]
 })
 
 export const runLeaderTasks = Effect.gen(function*() {
@@ -56,7 +58,7 @@ export const runLeaderTasks = Effect.gen(function*() {
     watchReadiness,
     watchClients,
     runCheck(state, { owner: CONTROL_TOPIC, check: checkControlTopic, wait: CONTROL_TOPIC_CHECK_MS }),
-    repairs === null ? Effect.void : runCheck(state, repairs.makeReport(() => state.isPromoted)),
+    repairs === null ? Effect.void : runCheck(state, repairs.makeReport(state)),
     ledger === null
       ? Effect.void
       : leadership.whileLeading(takeOvers.takeOverFromDeparted(() => ledger.reader.state().bypass !== null)),

@@ -12,7 +12,6 @@ import type { Leadership } from "../flow/control/leader.ts"
 import type { FlowProcess } from "../flow/control/otherProcesses.ts"
 import { type ControlRecord, defineKind, untilDeleted } from "../flow/control/recordKind.ts"
 import { type FlowPeers, type ProcessAddress, UNKNOWN_PEERS } from "../flow/status/peers.ts"
-import type { FlowProblem } from "../flow/status/problems.ts"
 import { listGroups } from "../flow/status/statusDocument.ts"
 import { nowMs } from "../kafka/wire/retry.ts"
 import { repeatAfterRest } from "../util/pace.ts"
@@ -22,6 +21,7 @@ import { isNotable, listReportedProblems, makeReport, NOTABLE_REREADS, outlineRe
 import { ProcessReport } from "./summary/reportFormat.ts"
 import { readStoredVerdict } from "../flow/state/storedVerdict.ts"
 import { json, OnePart } from "../flow/control/fields.ts"
+import { aboutFlow, type Finding, makeFinding } from "../flow/findings/finding.ts"
 
 /** [process id]: it exists only while the process has something to report, and counts only while that is in the leader election group. */
 export const ProcessReportRecord = defineKind("process-report", OnePart, json(ProcessReport), untilDeleted("process"))
@@ -73,7 +73,7 @@ const readPeers = (parts: ProcessReportParts, monotonicMs: number): FlowPeers =>
   const isComplete = readStoredVerdict(records).findHeartbeat()?.hasUnreportedGroups !== true
   return {
     processes: [address, ...others.map((one) => one.address)],
-    problems: reports.flatMap((report) => listReportedProblems(report, report.instance)),
+    problems: reports.flatMap((report) => listReportedProblems(report, flow.name, report.instance)),
     leftOut: reports.flatMap(({ leftOut }) => leftOut),
     groups: hasReportingLeader ? { ...groups, behindBelow: isComplete ? groups.behindBelow : null } : null,
     groupNames
@@ -84,14 +84,19 @@ const readPeers = (parts: ProcessReportParts, monotonicMs: number): FlowPeers =>
  * Only a process that is known to have company can miss a report. An unusable control topic is a problem of its own, and one that
  * has never been read does not exist yet.
  */
-const findUnknownOthers = (parts: ProcessReportParts, monotonicMs: number): ReadonlyArray<FlowProblem> => {
+const findUnknownOthers = (parts: ProcessReportParts, monotonicMs: number): ReadonlyArray<Finding> => {
   const { controlLog, flow, listOthers, mayHaveUnlisted } = parts
-  const report = (reason: string): ReadonlyArray<FlowProblem> => [{
-    message:
+  const report = (reason: string): ReadonlyArray<Finding> => [
+    makeFinding(
+      "processes-unknown",
+      aboutFlow(flow.name),
       `a partition may be blocked in another process, and this one would not show it: "${flow.target}" ${reason}`,
-    remedies: [{ text: `Read the status of each process, and check this one's connection to "${flow.target}"` }],
-    cause: { cluster: "target" }
-  }]
+      {
+        remedies: [{ text: `Read the status of each process, and check this one's connection to "${flow.target}"` }],
+        cause: { cluster: "target" }
+      }
+    )
+  ]
   if (mayHaveUnlisted()) return report("does not list the members of the flow's leader election group")
   const unreadMs = monotonicMs - controlLog.readAtMs()
   const isUnread = unreadMs > UNREAD_MS && unreadMs < Infinity && controlLog.problem() === null

@@ -5,11 +5,11 @@
 import { Deferred, Effect } from "effect"
 import { ClusterUnusable } from "../flow/errors.ts"
 import { FLOW_ENDS, type FlowEnd, REPLACED_CLUSTER } from "../flow/status/brokerProblems.ts"
-import type { FlowProblem } from "../flow/status/problems.ts"
 import { adviseOnNewTarget } from "../topics/freshStart.ts"
 import { assertSameSource, findOtherSource } from "../topics/sourceCluster.ts"
 import { Clusters, Control, Flow } from "./services.ts"
 import { runCheck } from "../flow/status/periodicCheck.ts"
+import { aboutFlow, type Finding, makeFinding } from "../flow/findings/finding.ts"
 
 const INTERVAL_MS = 5_000
 
@@ -21,24 +21,24 @@ const describeReplacement = Effect.fnUntraced(function*(end: FlowEnd, id: string
     ? yield* findOtherSource({ config, flow, clusters: { ...clusters, sourceId: id } }, records)
     : null
   const startedWith = end === "source" ? clusters.sourceId : clusters.targetId
-  const problem: FlowProblem = refusal ?? {
-    message: `"${flow[end]}" is now the cluster ${id}, but the flow has started with the cluster ${startedWith}`,
+  const message = `"${flow[end]}" is now the cluster ${id}, but the flow has started with the cluster ${startedWith}`
+  const problem = refusal ?? makeFinding(`${end}-cluster-changed`, aboutFlow(flow.name), message, {
     remedies: [
       { text: `If the address is wrong, correct the bootstrap.servers of "${flow[end]}"` },
       ...end === "target" && !flow.isFailoverEnabled
         ? adviseOnNewTarget(config, flow)
         : [{ text: `If "${flow[end]}" was replaced, run onceover check, and restart every process of the flow` }]
     ]
-  }
+  })
   return { ...problem, cause: { cluster: end } }
 })
 
 const watchCluster = Effect.fnUntraced(function*(end: FlowEnd) {
   const { state } = yield* Flow
   const cluster = (yield* Clusters)[end]
-  const report = (found: ReadonlyArray<FlowProblem>) => state.problems.report(REPLACED_CLUSTER, found, end)
+  const report = (found: ReadonlyArray<Finding>) => state.problems.report(REPLACED_CLUSTER, found, end)
   // The description reads the end offsets of all target topics, so it is made once for each id.
-  const described = new Map<string, FlowProblem>()
+  const described = new Map<string, Finding>()
   const check = Effect.gen(function*() {
     const id = yield* cluster.findOtherCluster
     if (id === null) return report([])

@@ -46,6 +46,7 @@ import {
 import { orderRecords } from "../flow/commands/sender.ts"
 import { findTopics } from "../kafka/admin/findTopics.ts"
 import type { ProblemOwner } from "../flow/status/problems.ts"
+import { aboutFlow, makeFinding } from "../flow/findings/finding.ts"
 
 export interface StartReplaysOptions extends Pick<ConnectedFlow, "flow" | "clusters" | "controlLog"> {
   /** The configuration file, for messages. */
@@ -70,7 +71,7 @@ interface TopicReplay {
 }
 
 const POLL_MS = 500
-const STALL: ProblemOwner = { name: "replay", shownAs: "stall", chooseLevel: () => "info" }
+const STALL: ProblemOwner = { name: "replay", chooseLevel: () => "info" }
 
 /** The latest replays of these topics. */
 export const listTopicReplays = (
@@ -193,14 +194,12 @@ export const startReplays = Effect.fnUntraced(function*(options: StartReplaysOpt
     if (yield* hasActiveMembers(source, groupId)) {
       const names = listTopics([...new Set(pending.map(({ topic }) => topic.source))])
       const command = makeCancelReplay(file, name, pending[0]?.topic.source ?? "")
-      const advice = {
-        message: `the replay of ${names} starts when every member has left group ${groupId}`,
-        remedies: [
-          { text: "If another deployment uses that group, stop it" },
-          { text: "To cancel the replay instead", command }
-        ]
-      }
-      state.problems.report(STALL, [advice])
+      const message = `the replay of ${names} starts when every member has left group ${groupId}`
+      const remedies = [
+        { text: "If another deployment uses that group, stop it" },
+        { text: "To cancel the replay instead", command }
+      ]
+      state.problems.report(STALL, [makeFinding("flow-blocked", aboutFlow(name), message, { remedies })])
       yield* Effect.sleep(POLL_MS)
     } else yield* tryStart(options)
     records = yield* controlLog.read

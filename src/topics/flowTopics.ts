@@ -34,7 +34,7 @@ import { makeTargetTopics, type TargetTopics } from "./targetTopics.ts"
 import type { Log } from "../util/log.ts"
 import type { FlowState } from "../flow/status/flowState.ts"
 import { isAdopted } from "../flow/state/directions.ts"
-import { aboutTopic, describeForLog } from "../flow/findings/finding.ts"
+import { aboutFlow, aboutTopic, describeForLog, makeFinding } from "../flow/findings/finding.ts"
 import { isApplicationTopic } from "./adoption.ts"
 import { describeWithheld } from "./withheldTopics.ts"
 import { NOT_LOGGED, type ProblemOwner } from "../flow/status/problems.ts"
@@ -96,19 +96,19 @@ const MAX_STATUS_TOPICS = 3
 /** If a refresh finds more new topics than this, they are logged as one summary line. */
 const MAX_LOGGED_TOPICS = 5
 /** What start-up is waiting for. */
-export const START: ProblemOwner = { name: "start", shownAs: "stall", chooseLevel: NOT_LOGGED }
+export const START: ProblemOwner = { name: "start", chooseLevel: NOT_LOGGED }
 /** The topics which a reversed flow has adopted, and those which it has not. */
-const ADOPTION: ProblemOwner = { name: "new topics", shownAs: "task" }
+const ADOPTION: ProblemOwner = { name: "new topics", isTask: true }
 /** Selected topics that cannot be mirrored, as one reason of the flow. `UNMIRRORED` logs them. */
-export const BLOCKED_TOPICS: ProblemOwner = { name: "topics", shownAs: "stall", chooseLevel: NOT_LOGGED }
+export const BLOCKED_TOPICS: ProblemOwner = { name: "topics", chooseLevel: NOT_LOGGED }
 const UNMIRRORED: ProblemOwner = {
-  name: "topics",
-  shownAs: "log",
+  name: "unmirrored topics",
+  isHidden: true,
   describeEnd: (subjects) => `${subjects}: the reason not to mirror has ended`
 }
 
 /** A refresh that has failed. */
-export const TOPIC_REFRESH: ProblemOwner = { name: "refresh", shownAs: "stall" }
+export const TOPIC_REFRESH: ProblemOwner = { name: "refresh" }
 
 export class FlowTopics {
   readonly #options: FlowTopicsOptions
@@ -337,7 +337,8 @@ export class FlowTopics {
   get firstRefresh(): Effect.Effect<boolean, WireError> {
     const { flow, state } = this.#options
     return Effect.suspend(() => {
-      state.problems.report(START, [{ message: `discovering source topics and creating them on "${flow.target}"` }])
+      const message = `discovering source topics and creating them on "${flow.target}"`
+      state.problems.report(START, [makeFinding("flow-blocked", aboutFlow(flow.name), message)])
       return Effect.ensuring(this.refresh, Effect.sync(() => state.problems.report(START, [])))
     })
   }
@@ -383,7 +384,7 @@ export class FlowTopics {
       .filter((topic) => isAdopted(controlLog.cached(), topic) && isApplicationTopic(flow, topic))
     const message = `new on "${flow.source}", and mirrored to "${flow.target}": ${adopted.join(", ")}`
     state.problems.report(ADOPTION, [
-      ...adopted.length === 0 ? [] : [{ severity: "note", message } as const],
+      ...adopted.length === 0 ? [] : [makeFinding("task-note", aboutFlow(flow.name), message)],
       ...withheld.map((one) => describeWithheld(config.path, flow, one))
     ])
   }
@@ -409,11 +410,10 @@ export class FlowTopics {
     for (const finding of describeExamined(flow, found.claims)) log("warn", describeForLog(finding))
     for (const { reason, topic } of found.recreated) problems.announce("a topic was recreated", "warn", topic, reason)
     problems.report(UNMIRRORED, [
-      ...found.paused.map(({ reason, topic }) => ({ subject: aboutTopic(topic), message: reason })),
-      ...[...found.problems, ...found.leftOut].map(({ reason, topic }) => ({
-        subject: aboutTopic(topic),
-        message: `topic ${topic} is not mirrored: ${reason}`
-      }))
+      ...found.paused.map(({ reason, topic }) => makeFinding("source-recreated", aboutTopic(topic), reason)),
+      ...[...found.problems, ...found.leftOut].map(({ reason, topic }) =>
+        makeFinding("topic-left-out", aboutTopic(topic), `topic ${topic} is not mirrored: ${reason}`)
+      )
     ])
     this.#reportAdded(found.topics.filter((topic) => !before.has(topic.source)))
     for (const topic of found.topics) {
@@ -444,6 +444,7 @@ export class FlowTopics {
       listFirst(blocked, MAX_STATUS_TOPICS, "; ")
     }`
     const topics = unmirrored.map(({ topic }) => topic)
-    problems.report(BLOCKED_TOPICS, blocked.length === 0 ? [] : [{ message, topics }])
+    const finding = makeFinding("flow-blocked", aboutFlow(flow.name), message, { topics })
+    problems.report(BLOCKED_TOPICS, blocked.length === 0 ? [] : [finding])
   }
 }

@@ -168,7 +168,7 @@ export const addWarnings = (
   return [...refusals, ...warnings.filter((warning) => !refused.has(toKey(warning)))]
 }
 
-const MASKS: ProblemOwner = { name: "masks", shownAs: "task", isAlwaysListed: true }
+const MASKS: ProblemOwner = { name: "masks", isTask: true, isAlwaysListed: true }
 const CHECK_INTERVAL_MS = 2_000
 
 /** Reports the refusals and the warnings, and checks a last time when the flow ends. */

@@ -3,12 +3,13 @@ import type { FailoverStatus } from "../../src/metrics/failoverStatus.ts"
 import { type FlowHistory, type HistoryDocument, MAX_POINTS, STEP_SECONDS } from "../../src/metrics/history.ts"
 import type { StatusInput } from "../../src/metrics/status.ts"
 import { toOptionWords } from "../../src/flow/findings/commandText.ts"
-import { aboutTopic } from "../../src/flow/findings/finding.ts"
-import { toFailoverProblem } from "../../src/flow/status/flowState.ts"
-import type { FlowProblem } from "../../src/flow/status/problems.ts"
-import { BACKLOG, findBacklog, findWeakerGuarantee, GUARANTEE } from "../../src/service/summary/conditions.ts"
-import type { ReportedFlow, SummarizedProblem } from "../../src/service/summary/facts.ts"
+import { aboutTopic, type Finding, makeFinding } from "../../src/flow/findings/finding.ts"
+import { FAILOVER_CHECK, FLOW_STATE, toFailoverProblem } from "../../src/flow/status/flowState.ts"
+import type { OpenFinding } from "../../src/flow/status/problems.ts"
+import { findBacklog, findWeakerGuarantee } from "../../src/service/summary/conditions.ts"
+import type { ReportedFlow } from "../../src/service/summary/facts.ts"
 import { summarizeFlow } from "../../src/service/summary/summary.ts"
+import { makeFailure, makeStateReason } from "./flowFindings.ts"
 
 /** `addSummaries` gives a flow without a summary the one that a service would send. */
 export type Flow = ReportedFlow & Partial<StatusInput["flows"][number]>
@@ -79,23 +80,25 @@ export const status = (...flows: ReadonlyArray<Flow>): Status => ({
 })
 
 /** The problems that a service would have in its store. They began when the flow entered its state. */
-const listProblems = (one: Flow): ReadonlyArray<SummarizedProblem> => {
-  const own = (owner: SummarizedProblem["owner"], problems: ReadonlyArray<FlowProblem>) =>
+const listProblems = (one: Flow): ReadonlyArray<OpenFinding> => {
+  const own = (owner: OpenFinding["owner"], problems: ReadonlyArray<Finding>) =>
     problems.map((problem) => ({ ...problem, owner, sinceMs: Date.parse(one.since) }))
   const { blocked = [], running = [] } = Object.groupBy(one.partitions, ({ state }) => state)
-  const blocks = blocked.map((at) => ({
-    message: at.reason ?? "",
-    subject: aboutTopic(at.topic),
-    partition: at.partition
-  }))
+  const blocks = blocked.map((at) =>
+    makeFinding("partition-blocked", aboutTopic(at.topic), at.reason ?? "", { partition: at.partition })
+  )
   const failing = one.control.filter(({ state }) => state === "problem")
   return [
-    ...own({ name: "state", shownAs: "state" }, one.reason === null ? [] : [{ message: one.reason }]),
-    ...own({ name: "partitions", shownAs: "partition" }, blocks),
-    ...own({ name: "failover", shownAs: "failover" }, one.failover?.findings.map(toFailoverProblem) ?? []),
-    ...own(BACKLOG, findBacklog(running, one.throttling ?? [])),
-    ...own(GUARANTEE, findWeakerGuarantee(one.guarantee)),
-    ...failing.flatMap(({ reasonDetails, task }) => own({ name: task, shownAs: "task" }, reasonDetails))
+    ...own(FLOW_STATE, one.reason === null ? [] : [makeStateReason(one.reason)]),
+    ...own({ name: "partitions" }, blocks),
+    ...own(FAILOVER_CHECK, one.failover?.findings.map(toFailoverProblem) ?? []),
+    ...own({ name: "conditions" }, [
+      ...findBacklog(one.name, running, one.throttling ?? []),
+      ...findWeakerGuarantee(one)
+    ]),
+    ...failing.flatMap(({ reasonDetails, task }) =>
+      own({ name: task, isTask: true }, reasonDetails.map(({ message }) => makeFailure(message)))
+    )
   ]
 }
 

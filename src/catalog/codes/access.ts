@@ -115,6 +115,7 @@ export const ACCESS_FINDINGS = {
     ...STATE,
     severity: "risk",
     accept: { flag: true, file: false },
+    showsDenial: true,
     headline: ({ groups, subjectKind, topics }) =>
       `a DENY keeps the mirror from ${subjectKind === "group" ? groups : topics}`,
     remedy: "Remove that DENY",

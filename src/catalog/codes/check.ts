@@ -64,6 +64,7 @@ export const CHECK_FINDINGS = {
   "other-processes": {
     ...RUN,
     severity: "risk",
+    headline: () => "another process runs the flow with different settings",
     about: "Another process runs this flow with different settings. That is normal only during a rolling change."
   },
   "source-recreated": {
@@ -103,6 +104,8 @@ export const CHECK_FINDINGS = {
   "protection-incomplete": {
     ...RUN,
     severity: "risk",
+    follows: ["source", "target"],
+    headline: ({ target }) => `access to a topic on "${target}" is wider or narrower than on the source`,
     about:
       "On [a target that is open by default](mirrored.md#a-target-that-is-open-by-default), more or fewer principals could use a topic of the flow than the source allows. The message says why, and what to do."
   },
@@ -145,11 +148,14 @@ export const CHECK_FINDINGS = {
   "schemas-unusable": {
     ...RUN,
     severity: "problem",
+    follows: ["source", "target"],
+    headline: ({ target }) => `schemas cannot be copied to "${target}"`,
     about: "The flow could not use a schema registry in the way that `schemas.mode` requires."
   },
   "schema-not-copied": {
     ...RUN,
     severity: "risk",
+    headline: ({ target }) => `consumers on "${target}" may be unable to decode some records`,
     about: "A schema could not be copied or checked, so consumers on the target may be unable to decode some records."
   },
   "equal-offsets-blocked": {

@@ -7,7 +7,7 @@ export const RUNNING_FINDINGS = {
     ...RUNNING,
     severity: "problem",
     follows: [],
-    precedence: 3,
+    precedence: 5,
     headline: () => "the flow has failed",
     about: "The flow has stopped at an error that a retry cannot end. The message gives the error and its remedy."
   },
@@ -15,7 +15,7 @@ export const RUNNING_FINDINGS = {
     ...RUNNING,
     severity: "problem",
     explains: ["lag-unknown", "control-topic-unusable"],
-    precedence: 3,
+    precedence: 5,
     headline: ({ state }) => `the flow ${state === "stopped" ? "has" : "is"} ${state}`,
     about:
       "The flow is starting, retrying or stopping. Fix the cause that the message gives, and it continues by itself."
@@ -26,7 +26,7 @@ export const RUNNING_FINDINGS = {
     blocks: "flow",
     stallsTopic: true,
     groupedBy: "reporter",
-    precedence: 3,
+    precedence: 4,
     headline: ({ names, process }) => `the flow is blocked in ${process}${names}`,
     about: "A process cannot mirror some or all topics. The message says what it waits for. It keeps trying."
   },

@@ -55,6 +55,7 @@ export const SERVICE_FINDINGS = {
     severity: "problem",
     accept: { flag: false, file: false },
     follows: ["target"],
+    stopsSync: true,
     headline: () => "the flow has no working leader",
     remedy: "Check the logs of the flow's processes",
     about:
@@ -65,6 +66,7 @@ export const SERVICE_FINDINGS = {
     severity: "problem",
     accept: { flag: false, file: false },
     follows: ["target"],
+    stopsSync: true,
     headline: ({ target }) => `the flow's control topic on "${target}" cannot be used`,
     remedy: "Check the target's brokers, the mirror's ACLs on that topic, and this host's clock. The flow keeps trying",
     about:
@@ -76,7 +78,7 @@ export const SERVICE_FINDINGS = {
     accept: { flag: false, file: false },
     follows: [],
     leavesReady: true,
-    precedence: 4,
+    precedence: 6,
     headline: ({ cause: { process }, countAs }) =>
       `${process === undefined ? countAs("process has", "processes have") : `instance ${process} has`} stepped aside`,
     about:

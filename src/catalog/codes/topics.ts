@@ -157,6 +157,7 @@ export const TOPIC_FINDINGS = {
     severity: "risk",
     accept: { flag: true, file: "missing-records" },
     followsDenial: true,
+    showsDenial: true,
     headline: ({ target, topics }) => `"${target}" has no copy of ${topics}`,
     remedy: "Run the flow, which creates the topic, and fix what its status reports",
     about:
@@ -177,6 +178,7 @@ export const TOPIC_FINDINGS = {
     severity: "problem",
     accept: { flag: true, file: "missing-records" },
     followsDenial: true,
+    showsDenial: true,
     hidesSubject: true,
     headline: ({ source, topics }) => `"${source}" no longer shows ${topics} to the mirror`,
     remedy: "Grant the mirror's principal DESCRIBE, READ and DESCRIBE_CONFIGS on the topic",

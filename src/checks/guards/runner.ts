@@ -184,14 +184,16 @@ export class FlowGuards {
     const { accepted = [], findings } = next
     const { logLevel = "warn", task: name } = guard
     const { problems } = this.#state
-    const inLog = { name, shownAs: "log", chooseLevel: () => "info" } satisfies ProblemOwner
+    const inLog = { name: `${name} log`, isHidden: true, chooseLevel: () => "info" } satisfies ProblemOwner
     this.#states.set(guard, next)
     if (guard.isOnlyLogged === true) return void problems.report(inLog, findings)
     problems.report(
-      { name, shownAs: "task", chooseLevel: (problem) => isNote(problem) ? "info" : logLevel },
-      // The reason for a failed check may differ at each attempt. A check at the start has no further attempt.
+      { name, isTask: true, chooseLevel: (problem) => isNote(problem) ? "info" : logLevel },
+      // The reason for a failed check may differ at each attempt. A check at the start is not repeated, so it raises no alert.
       findings.map((finding) =>
-        isUnchecked(finding) ? { ...finding, id: finding.code, raisesNoAlert: guard.when === "start" } : finding
+        isUnchecked(finding)
+          ? { ...finding, id: finding.code, ...guard.when === "start" && { severity: "warning" } }
+          : finding
       )
     )
     problems.report(inLog, accepted)

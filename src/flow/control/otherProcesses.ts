@@ -23,6 +23,7 @@ import { differences, type SharedSettings, sharedSettings } from "./sharedSettin
 import { orIfDenied } from "../../kafka/wire/denied.ts"
 import type { ProcessAddress } from "../status/peers.ts"
 import type { ProblemOwner } from "../status/problems.ts"
+import { aboutFlow, makeFinding } from "../findings/finding.ts"
 
 /**
  * Raise this when a process or a command must know what another process does. The release before protocol 1 announces no number.
@@ -126,7 +127,7 @@ const findWarnings = (
 
 const OTHER_SETTINGS: ProblemOwner = {
   name: "processes",
-  shownAs: "task",
+  isTask: true,
   describeEnd: () => "all processes of this flow have the same settings now"
 }
 
@@ -155,7 +156,10 @@ export const makeSettingsExchange = (options: ProcessReportOptions): MemberExcha
     onAssignment: (assignment) =>
       Effect.sync(() => {
         const warnings = findWarnings(flow.name, own.settings, decode(assignment))
-        state.problems.report(OTHER_SETTINGS, [...warnings].map(([id, message]) => ({ id, message })))
+        const findings = [...warnings].map(([id, text]) =>
+          makeFinding("other-processes", aboutFlow(flow.name), text, { id })
+        )
+        state.problems.report(OTHER_SETTINGS, findings)
       })
   }
 }

@@ -11,18 +11,15 @@ import type { WireError } from "../../kafka/wire/errors.ts"
 import { failAfter, type TimedOut } from "../../util/timeout.ts"
 import type { Unavailable } from "../errors.ts"
 import { runCheck, toFailure } from "../status/periodicCheck.ts"
-import type { FlowProblem, ProblemOwner } from "../status/problems.ts"
-
-/** A plain string is a cause of its own. */
-export type TaskMessage = string | FlowProblem
+import type { ProblemOwner } from "../status/problems.ts"
+import { aboutFlow, type Finding, makeFinding, makeFindings } from "../findings/finding.ts"
 
 export interface TaskReport {
   /** Changes made on the target. */
   readonly changed: number
-  /** What failed, one message each. */
-  readonly problems: ReadonlyArray<TaskMessage>
-  /** Informational messages; no action is needed. */
-  readonly notes: ReadonlyArray<TaskMessage>
+  readonly problems: ReadonlyArray<Finding>
+  /** Findings that need no action. */
+  readonly notes: ReadonlyArray<Finding>
   /** The pass could not list all of its work, so it does not count as a success. */
   readonly isPartial?: boolean
 }
@@ -43,19 +40,23 @@ export interface TaskPorts {
   readonly onPass: (task: string, changed: number) => void
 }
 
-const EMPTY_REPORT: TaskReport = { changed: 0, problems: [], notes: [] }
-
-export const toProblem = (message: TaskMessage): FlowProblem => typeof message === "string" ? { message } : message
-
-export const toTaskOwner = (name: string): ProblemOwner => ({
-  name,
-  shownAs: "task",
-  isAlwaysListed: true
+/** The report of a pass whose problems and notes have no more exact code than the general ones. */
+export const makeTaskReport = (
+  flow: string,
+  changed: number,
+  problems: ReadonlyArray<string> = [],
+  notes: ReadonlyArray<string> = []
+): TaskReport => ({
+  changed,
+  problems: makeFindings("task-failed", aboutFlow(flow), problems),
+  notes: makeFindings("task-note", aboutFlow(flow), notes)
 })
 
+export const toTaskOwner = (name: string): ProblemOwner => ({ name, isTask: true, isAlwaysListed: true })
+
 /** Turns a failed pass into a report with that problem. */
-export const reportFailure = (pass: ControlTask["pass"]): Effect.Effect<TaskReport> =>
-  Effect.catch(pass, (error) => Effect.succeed({ ...EMPTY_REPORT, problems: [toFailure(error)] }))
+export const reportFailure = (flow: string, pass: ControlTask["pass"]): Effect.Effect<TaskReport> =>
+  Effect.catch(pass, (error) => Effect.succeed({ changed: 0, problems: [toFailure(flow, error)], notes: [] }))
 
 /** The minimum pause between passes, since many topics may change in quick succession. */
 const MIN_PAUSE_MS = 500
@@ -69,15 +70,17 @@ const failOnPatternTimeout = (defect: unknown): Effect.Effect<never, PatternTime
 /** A last resort against a pass that never ends. Each request has a much shorter timeout. */
 const PASS_TIMEOUT_MS = 600_000
 
-const runPass = Effect.fnUntraced(function*(task: ControlTask, age: TaskAge) {
+const runPass = Effect.fnUntraced(function*(flow: string, task: ControlTask, age: TaskAge) {
   const timeoutMs = PASS_TIMEOUT_MS + age.maxAgeMs
   age.passStartedAtMs = yield* Clock.currentTimeMillis
   const report = yield* task.pass.pipe(
     Effect.catchDefect(failOnPatternTimeout),
     failAfter(timeoutMs, `a pass of the task "${task.name}" did not end within ${timeoutMs / 1000} s`),
-    Effect.tapError((error) => Effect.sync(() => void (age.failure = toFailure(error))))
+    Effect.tapError((error) => Effect.sync(() => void (age.failure = toFailure(flow, error))))
   )
-  age.failure = report.isPartial === true ? toProblem(report.problems[0] ?? "the pass was incomplete") : null
+  age.failure = report.isPartial === true
+    ? report.problems[0] ?? makeFinding("task-failed", aboutFlow(flow), "the pass was incomplete")
+    : null
   if (age.failure === null) age.succeededAtMs = age.passStartedAtMs
   return report
 })
@@ -86,12 +89,11 @@ const runTask = Effect.fnUntraced(function*(task: ControlTask, { changed, onPass
   const age = state.taskAges.add(task.name, task.intervalMs, yield* Clock.currentTimeMillis)
   const afterPause = (wait: Effect.Effect<void>) => Effect.delay(wait, Math.min(MIN_PAUSE_MS, task.intervalMs))
   const chooseWaitMs = (): number => age.failure === null ? task.intervalMs : Math.min(task.intervalMs, RETRY_MS)
-  const check = runPass(task, age).pipe(
+  const check = runPass(state.name, task, age).pipe(
     Effect.tapError(() => Effect.sync(() => onPass(task.name, 0))),
     Effect.map((report) => {
       onPass(task.name, report.changed)
-      const notes = report.notes.map((note) => ({ ...toProblem(note), severity: "note" } as const))
-      return [...report.problems.map(toProblem), ...notes]
+      return [...report.problems, ...report.notes]
     })
   )
   return yield* runCheck(state, {

@@ -158,7 +158,7 @@ const gatherHeadlineFacts = (group: FindingGroup, flow: HeadlineFlow): HeadlineF
     countAs: (one, several) => pluralize(count.toLocaleString("en-US"), one, several),
     state,
     process: instance === undefined ? "this process" : `instance ${instance}`,
-    reporter: owner?.name ?? "",
+    reporter: cause?.task ?? owner?.name ?? "",
     cause: { groupState: findShared("groupState"), process: findShared("process") }
   }
 }

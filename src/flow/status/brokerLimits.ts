@@ -6,7 +6,8 @@ import type { QuotaName } from "../../kafka/wire/client/throttle.ts"
 import type { Cluster } from "../../kafka/wire/cluster.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
 import type { FlowState } from "./flowState.ts"
-import type { FlowProblem, ProblemOwner } from "./problems.ts"
+import { aboutFlow, type Finding, makeFinding } from "../findings/finding.ts"
+import type { ProblemOwner } from "./problems.ts"
 import { rest } from "../../util/pace.ts"
 
 const INTERVAL_MS = 1_000
@@ -29,7 +30,7 @@ const describeTotal = (state: FlowState, alias: string): string =>
 /** A limit is a note in /status, because the flow goes on. A quota's id begins with its cluster's alias. */
 const makeOwner = (state: FlowState): ProblemOwner => ({
   name: "limits",
-  shownAs: "task",
+  isTask: true,
   chooseLevel: () => "warn",
   describeEnd: (_subjects, _count, { id = "" }) => {
     const [alias, throttling] = [...state.throttling].find(([known]) => id.startsWith(`${known} `)) ?? []
@@ -45,7 +46,7 @@ const watchQuota = ({ name, quotas }: Cluster, { metrics, state }: Flow) => {
   let countedMs = 0
   let throttledSinceMs: number | null = null
   let quota: QuotaName | null = null
-  return (now: number, isLast: boolean): ReadonlyArray<FlowProblem> => {
+  return (now: number, isLast: boolean): ReadonlyArray<Finding> => {
     const { untilMs } = quotas.period
     const elapsedMs = Math.max(countedMs, quotas.totalMs - Math.max(0, untilMs - now))
     const added = (elapsedMs - countedMs) / 1000
@@ -60,12 +61,12 @@ const watchQuota = ({ name, quotas }: Cluster, { metrics, state }: Flow) => {
     if (quota === null || seconds === 0) return []
     const message = `"${name}" throttles the flow: the quota ${quota} is exceeded (${describeTotal(state, name)}). ` +
       "The flow continues at the rate that the quota allows. To mirror faster, raise the quota of its user or client.id"
-    return [{ severity: "note", id: `${name} ${quota}`, message }]
+    return [makeFinding("broker-limit", aboutFlow(state.name), message, { id: `${name} ${quota}` })]
   }
 }
 
 /** Takes the monotonic time. */
-const findRequestLimit = ({ name, requestSize }: Cluster, now: number): ReadonlyArray<FlowProblem> => {
+const findRequestLimit = (flow: string, { name, requestSize }: Cluster, now: number): ReadonlyArray<Finding> => {
   const limit = requestSize.limit(now)
   if (limit === null) return []
   const [symptom, remedy] = limit.cause === "timeout"
@@ -79,7 +80,7 @@ const findRequestLimit = ({ name, requestSize }: Cluster, now: number): Readonly
     ]
   const message = `"${name}" ${symptom} requests of ${formatBytes(limit.rejectedBytes)}, ` +
     `so requests are now limited to ${formatBytes(limit.maxBytes)}. ${remedy}`
-  return [{ severity: "note", message }]
+  return [makeFinding("broker-limit", aboutFlow(flow), message)]
 }
 
 /** Returns a function that counts a wait for max.bytes.per.second as throttle time on the target. */
@@ -108,7 +109,7 @@ export const reportLimits = (
       Effect.zipWith(Clock.currentTimeMillis, nowMs, (atMs, monotonic) => {
         state.problems.report(owner, [
           ...quotas.flatMap((watch) => watch(atMs, isLast)),
-          ...findRequestLimit(target, monotonic)
+          ...findRequestLimit(state.name, target, monotonic)
         ])
       })
     // The last update covers a run that ends within the interval.

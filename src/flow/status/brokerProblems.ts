@@ -4,7 +4,8 @@ import type { ClusterState, FlowMetrics } from "../../metrics/flowMetrics.ts"
 import type { BrokerProblem, Cluster } from "../../kafka/wire/cluster.ts"
 import { OpenCluster } from "../sharedClusters.ts"
 import type { FlowState } from "./flowState.ts"
-import type { FlowProblem, ProblemOwner } from "./problems.ts"
+import { aboutFlow, type Finding, makeFinding } from "../findings/finding.ts"
+import type { ProblemOwner } from "./problems.ts"
 import { repeatAfterRest } from "../../util/pace.ts"
 
 const INTERVAL_MS = 1_000
@@ -17,7 +18,6 @@ export type FlowEnd = (typeof FLOW_ENDS)[number]
 /** Another cluster responds at the addresses of the one in `cause.cluster`. */
 export const REPLACED_CLUSTER: ProblemOwner = {
   name: "cluster id",
-  shownAs: "summary",
   describeEnd: (_subjects, _count, { cause }) => `the addresses of the ${cause?.cluster} lead to its cluster again`
 }
 
@@ -30,32 +30,32 @@ const listProblems = (clients: ReadonlyArray<Cluster>): ProblemsByCluster =>
     return [name, [...byAddress.values()]]
   }))
 
-/** A cluster that is both ends of a flow counts as its target. */
-const roleOf = (state: FlowState, alias: string): FlowEnd => alias === state.target ? "target" : "source"
-
-const makeOwner = (alias: string): ProblemOwner => ({
-  name: alias,
-  shownAs: "broker",
+export const makeBrokerOwner = (alias: string): ProblemOwner => ({
+  name: `brokers of ${alias}`,
   quietMs: BROKER_RESTART_MS,
   describeStart: ({ message }) => `a broker of "${alias}" cannot be used: ${message}`,
   describeEnd: (_subjects, _count, { id }) => `broker ${id} of "${alias}" can be used again, or has left the cluster`
 })
 
-const toProblem = (cluster: FlowEnd, { address, cause, message }: BrokerProblem): FlowProblem => ({
-  id: address,
-  message,
-  cause: { cluster, broker: address, failure: cause }
-})
+/** A cluster that is both the source and the target of a flow counts as its target. */
+const toFinding = ({ name, target }: FlowState, alias: string, { address, cause, message }: BrokerProblem): Finding =>
+  makeFinding("broker-unusable", aboutFlow(name), message, {
+    id: address,
+    cause: { cluster: alias === target ? "target" : "source", broker: address, failure: cause }
+  })
+
+export const listUnusableBrokers = (state: FlowState, end: FlowEnd) =>
+  state.problems.listOf(makeBrokerOwner(state[end]))
 
 /** Whether no broker responds. A broker that rejects a login is up. */
-export const isUnreachable = (problems: ReadonlyArray<FlowProblem>, brokers: number): boolean =>
+export const isUnreachable = (problems: ReadonlyArray<Pick<Finding, "cause">>, brokers: number): boolean =>
   problems.length > 0 && problems.filter(({ cause }) => cause?.failure !== "login").length >= brokers
 
 /** Before the flow has connected, a cluster without problems may not have been tried yet. */
 const listClusterStates = (state: FlowState, isConnected: boolean): ReadonlyArray<ClusterState> =>
   FLOW_ENDS.flatMap((role) => {
     const cluster = state[role]
-    const problems = state.problems.listOf(makeOwner(cluster))
+    const problems = listUnusableBrokers(state, role)
     if (problems.length === 0 && !isConnected) return []
     const isDown = !state.reach.isReachedElsewhere && isUnreachable(problems, state.brokerCounts[role])
     return [{ cluster, role, isDown }]
@@ -88,7 +88,7 @@ export const reportBrokerProblems = Effect.fnUntraced(function*<A, E, R>(
       const counts = clients.filter(({ name }) => name === alias).map((client) => client.countBrokers())
       state.brokerCounts[end] = Math.max(0, ...counts)
       const unusable = problems.get(alias) ?? []
-      state.problems.report(makeOwner(alias), unusable.map((one) => toProblem(roleOf(state, alias), one)))
+      state.problems.report(makeBrokerOwner(alias), unusable.map((one) => toFinding(state, alias, one)))
     }
     metrics.brokerProblems(problems)
     metrics.clusterStates(listClusterStates(state, isConnected))

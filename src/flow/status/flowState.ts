@@ -8,15 +8,9 @@ import { type RangeSet, union } from "../../util/offsetRanges.ts"
 import { PAUSE_MS, type ThrottlePeriod } from "../../kafka/wire/client/throttle.ts"
 import { partitionName, partitionNameOf, type TopicPartition } from "../../kafka/wire/partitionName.ts"
 import { wasRecreated } from "../../kafka/wire/topicId.ts"
-import { aboutTopic } from "../findings/finding.ts"
-import {
-  nameSubject,
-  type DatedProblem,
-  type FlowProblem,
-  formatProblem,
-  NOT_LOGGED,
-  type ProblemOwner
-} from "./problems.ts"
+import { aboutTopic, describeFinding, type Finding, makeFinding, nameSubject } from "../findings/finding.ts"
+import type { DatedFinding } from "./problemLog.ts"
+import { NOT_LOGGED, type ProblemOwner } from "./problems.ts"
 import { type FlowReach, UNKNOWN_REACH } from "./reach.ts"
 import { ClusterContacts } from "./contacts.ts"
 import { GroupRates } from "./groupRates.ts"
@@ -24,7 +18,7 @@ import { LeftOutPeriods } from "./leftOut.ts"
 import { type FlowPeers, hasPeers, UNKNOWN_PEERS } from "./peers.ts"
 import { RecentRate } from "./recentRate.ts"
 import { TaskAges } from "./taskAges.ts"
-import { findDefinition, isAboutService } from "../../catalog/catalog.ts"
+import { findDefinition, type FindingCode, isAboutService } from "../../catalog/catalog.ts"
 import { ProblemStore } from "./problemStore.ts"
 
 export type FlowStateName = "starting" | "running" | "blocked" | "retrying" | "failed" | "stopping" | "stopped"
@@ -88,14 +82,13 @@ export interface LagReading {
 }
 
 /** Why the flow is not running. The supervisor logs that itself, with what it does next. */
-export const FLOW_STATE: ProblemOwner = { name: "state", shownAs: "state", chooseLevel: NOT_LOGGED }
+export const FLOW_STATE: ProblemOwner = { name: "state", chooseLevel: NOT_LOGGED }
 
 /** Partitions with one cause are blocked one by one, so the log waits for the others. */
 export const GATHER_MS = 500
 
 const BLOCKED_PARTITIONS: ProblemOwner = {
   name: "partitions",
-  shownAs: "partition",
   quietMs: GATHER_MS,
   describeStart: (problem) => `${nameSubject(problem)} is blocked: ${problem.message}`,
   describeEnd: (subjects, count) => `${subjects} ${count === 1 ? "is" : "are"} no longer blocked`
@@ -105,24 +98,25 @@ const BLOCKED_PARTITIONS: ProblemOwner = {
 const BLOCKERS = ["gap", "lane", "equal", "fetch"] as const
 type Blocker = (typeof BLOCKERS)[number]
 
-interface BlockDetails extends Pick<FlowProblem, "cause" | "remedies"> {
+interface BlockDetails extends Partial<Pick<Finding, "cause" | "remedies">> {
   readonly blocker?: Blocker
 }
 
 /** The lanes already log why a cluster does not respond. */
-const FAILOVER_CHECK: ProblemOwner = {
+export const FAILOVER_CHECK: ProblemOwner = {
   name: "failover",
-  shownAs: "failover",
-  chooseLevel: ({ code = "", severity }) =>
+  chooseLevel: ({ code, severity }) =>
     severity === "problem" && findDefinition(code)?.kind !== "failure" ? "warn" : null
 }
 
 /** A finding is a problem if it would stop `promote`. A growing count of records does not make it another cause. */
-export const toFailoverProblem = (finding: FailoverStatus["findings"][number]): FlowProblem => {
+export const toFailoverProblem = (finding: FailoverStatus["findings"][number]): Finding => {
   const { cause, code, outcome, severity, subject } = finding
   const judged = outcome === "stops" ? "problem" : severity === "problem" ? "risk" : severity
   return {
     ...finding,
+    // A leader that runs a later release may have stored another code, so the store uses `findDefinition`.
+    code: code as FindingCode,
     severity: judged,
     ...cause === undefined && { id: isAboutService(code) ? code : subject.name }
   }
@@ -212,16 +206,16 @@ export class FlowState {
     this.guarantee = { wanted: options.wanted, effective: "unknown", binding: "none", reasons: [] }
   }
 
-  setState(state: FlowStateName, reason: string | FlowProblem | null, wallMs: number): void {
+  setState(state: FlowStateName, reason: Finding | null, wallMs: number): void {
     if (this.state !== state) this.sinceMs = wallMs
     this.state = state
-    this.problems.report(FLOW_STATE, reason === null ? [] : [typeof reason === "string" ? { message: reason } : reason])
+    this.problems.report(FLOW_STATE, reason === null ? [] : [reason])
   }
 
   /** Why the flow is not running. */
   get reason(): string | null {
     const [problem] = this.problems.listOf(FLOW_STATE)
-    return problem === undefined ? null : formatProblem(problem)
+    return problem === undefined ? null : describeFinding(problem)
   }
 
   /** When the state that /status shows began. A flow is blocked and unblocked without a change of `state`. */
@@ -367,8 +361,11 @@ export class FlowState {
   }
 
   block(at: PartitionState, message: string, { blocker = "lane", ...details }: BlockDetails = {}): void {
-    const located = { ...details, message, subject: aboutTopic(at.topic), partition: at.partition }
-    this.problems.report(BLOCKED_PARTITIONS, [located], `${blocker} ${partitionNameOf(at)}`)
+    const finding = makeFinding("partition-blocked", aboutTopic(at.topic), message, {
+      ...details,
+      partition: at.partition
+    })
+    this.problems.report(BLOCKED_PARTITIONS, [finding], `${blocker} ${partitionNameOf(at)}`)
   }
 
   /** Marks a partition as blocked by a non-retriable error. */
@@ -391,7 +388,7 @@ export class FlowState {
   }
 
   /** Whether the problem is a partition that is blocked by a non-retriable error. */
-  isRejection(problem: DatedProblem): boolean {
+  isRejection(problem: DatedFinding): boolean {
     const at = problem.owner === BLOCKED_PARTITIONS ? this.partitions.get(nameSubject(problem) ?? "") : undefined
     return at !== undefined && this.isNonRetriable(at)
   }
@@ -414,15 +411,15 @@ export class FlowState {
   }
 
   /** Why the partition is blocked, if it is. */
-  findBlock(at: TopicPartition): DatedProblem | undefined {
+  findBlock(at: TopicPartition): DatedFinding | undefined {
     const name = partitionNameOf(at)
     return BLOCKERS.flatMap((blocker) => this.problems.listOf(BLOCKED_PARTITIONS, `${blocker} ${name}`))[0]
   }
 
   /** One problem for each blocked partition. */
-  get blocks(): ReadonlyArray<DatedProblem> {
+  get blocks(): ReadonlyArray<DatedFinding> {
     return this.problems.listOf(BLOCKED_PARTITIONS).filter((one) =>
-      one === this.findBlock({ topic: one.subject?.name ?? "", partition: one.partition ?? 0 })
+      one === this.findBlock({ topic: one.subject.name, partition: one.partition ?? 0 })
     )
   }
 

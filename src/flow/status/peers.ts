@@ -1,22 +1,12 @@
 /** What one process knows about the other processes of its flow. service/processReports.ts keeps it up to date. */
 import type { GroupStatus, ProcessStatus } from "../../metrics/status.ts"
 import type { LeftOutTopic } from "./leftOut.ts"
-import type { FlowProblem, ProblemOwner } from "./problems.ts"
+import type { OpenFinding } from "./problems.ts"
 
 export type ProcessAddress = Omit<typeof ProcessStatus.Type, "isSelf">
 
-/** A problem that another process has reported. */
-export interface PeerProblem extends FlowProblem {
-  readonly owner: Pick<ProblemOwner, "name" | "shownAs">
-  /** On that process's clock. */
-  readonly sinceMs: number
-  /** That process's instance id. */
-  readonly instance: string
-  /** The target has rejected a record of the partition, so a retry will not unblock it. */
-  readonly isRejected?: boolean
-  /** How many more problems like it the report has no room to name. */
-  readonly omitted?: number
-}
+/** A finding that another process has reported. */
+export type PeerFinding = OpenFinding & { readonly instance: string }
 
 /** The leader's groups that are not ready, or would read many records again. */
 export interface NotableGroups {
@@ -28,7 +18,7 @@ export interface NotableGroups {
 export interface FlowPeers {
   /** This process first. Null if they are unknown, as while the target is down. */
   readonly processes: ReadonlyArray<ProcessAddress> | null
-  readonly problems: ReadonlyArray<PeerProblem>
+  readonly problems: ReadonlyArray<PeerFinding>
   readonly leftOut: ReadonlyArray<LeftOutTopic>
   /** Null unless the leader is another process, and is known to report them. */
   readonly groups: NotableGroups | null

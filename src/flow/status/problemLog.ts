@@ -3,49 +3,62 @@ import type { Log, LogEvent } from "../../util/log.ts"
 import type { ConditionLevel } from "../../util/logOnChange.ts"
 import { pluralize } from "../../util/plural.ts"
 import { formatSpan, listFirst } from "../../util/text.ts"
-import { describeForLog } from "../findings/finding.ts"
-import { type DatedProblem, type FlowProblem, nameSubject, type ProblemOwner } from "./problems.ts"
+import { findDefinition } from "../../catalog/catalog.ts"
+import { describeForLog, type Finding, nameSubject } from "../findings/finding.ts"
+import type { ProblemOwner } from "./problems.ts"
+
+/** A finding in this process's store. */
+export interface DatedFinding extends Finding {
+  readonly owner: ProblemOwner
+  /** When its owner first reported it. */
+  readonly sinceMs: number
+  /** The same on the monotonic clock, for grace periods. */
+  readonly monotonicSinceMs: number
+}
 
 /** More causes of one kind than this share a line if they start or end together. */
 const MAX_LINES = 5
 
 /** The address is left out, because in an outage each attempt may fail at another broker. */
-const identifyKind = ({ cause = {}, code, severity }: FlowProblem): string =>
+const identifyKind = ({ cause = {}, code, severity }: Finding): string =>
   JSON.stringify([code, severity === "note", { ...cause, broker: cause.broker !== undefined }])
 
-const identifyCause = (problem: FlowProblem): string => {
+const identifyCause = (problem: Finding): string => {
   const isTyped = Object.keys(problem.cause ?? {}).length > 0
   return identifyKind(problem) + (problem.id ?? (isTyped ? "" : problem.message))
 }
 
-const listSubjects = (problems: ReadonlyArray<FlowProblem>): ReadonlyArray<string> => [
+const listSubjects = (problems: ReadonlyArray<Finding>): ReadonlyArray<string> => [
   ...new Set(problems.flatMap((problem) => nameSubject(problem) ?? []))
 ]
 
 /** "orders-0", or "20 partitions (a-0, a-1, a-2 and 17 more)" */
-const describeSubjects = ({ partition, subject }: FlowProblem, names: ReadonlyArray<string>): string => {
-  const noun = partition === undefined ? subject?.kind ?? "" : "partition"
+const describeSubjects = ({ partition, subject }: Finding, names: ReadonlyArray<string>): string => {
+  const noun = partition === undefined ? subject.kind : "partition"
   return names.length === 1
     ? names.join()
     : `${pluralize(names.length.toLocaleString("en-US"), noun)} (${listFirst(names)})`
 }
 
 interface LoggedCause {
-  readonly first: DatedProblem
+  readonly first: DatedFinding
   readonly level: ConditionLevel
   /** As of the last update. */
-  problems: ReadonlyArray<DatedProblem>
+  problems: ReadonlyArray<DatedFinding>
   /** The most subjects that it has affected at one time. */
   subjects: ReadonlyArray<string>
 }
 
 /** Returns the causes of each line. */
 const shareLines = (causes: ReadonlyArray<LoggedCause>): ReadonlyArray<ReadonlyArray<LoggedCause>> =>
-  [...Map.groupBy(causes, ({ first }) => first.hasOwnLine === true ? first : identifyKind(first)).values()].flatMap((
+  [
+    ...Map.groupBy(causes, ({ first }) => findDefinition(first.code)?.hasOwnLogLine ? first : identifyKind(first))
+      .values()
+  ].flatMap((
     ofKind
   ) => ofKind.length > MAX_LINES ? [ofKind] : ofKind.map((cause) => [cause]))
 
-const describeStart = (first: DatedProblem, problems: ReadonlyArray<FlowProblem>): string => {
+const describeStart = (first: DatedFinding, problems: ReadonlyArray<Finding>): string => {
   const names = listSubjects(problems)
   const others = names.length > 1
     ? `. This affects ${describeSubjects(first, names)}`
@@ -53,19 +66,20 @@ const describeStart = (first: DatedProblem, problems: ReadonlyArray<FlowProblem>
     ? ` (and ${problems.length - 1} more like it, which /status lists)`
     : ""
   const message = (first.owner.describeStart?.(first) ?? first.message) + others
-  return describeForLog({ message, remedies: first.remedies ?? [] })
+  return describeForLog({ message, remedies: first.remedies })
 }
 
-const describeEnd = (first: DatedProblem, names: ReadonlyArray<string>, nowMs: number): string => {
+const describeEnd = (first: DatedFinding, names: ReadonlyArray<string>, nowMs: number): string => {
   const { code, monotonicSinceMs, owner } = first
   const subjects = names.length === 0 ? "" : describeSubjects(first, names)
   if (owner.describeEnd !== undefined) return owner.describeEnd(subjects, names.length, first)
-  const what = code ?? `that ${owner.shownAs === "task" ? `the task "${owner.name}"` : owner.name} reported`
+  const reporter = owner.isTask === true ? `the task "${owner.name}"` : owner.name
+  const what = findDefinition(code)?.groupedBy === "reporter" ? `that ${reporter} reported` : code
   const span = formatSpan((nowMs - monotonicSinceMs) / 1000)
   return `the problem ${what} has ended after ${span}${subjects === "" ? "" : `, for ${subjects}`}`
 }
 
-const chooseLevel = (owner: ProblemOwner, problem: FlowProblem): ConditionLevel | null =>
+const chooseLevel = (owner: ProblemOwner, problem: Finding): ConditionLevel | null =>
   owner.chooseLevel === undefined ? problem.severity === "note" ? "info" : "warn" : owner.chooseLevel(problem)
 
 /** The causes that the log has announced for one owner. */
@@ -73,7 +87,7 @@ export class CauseLog {
   readonly #logged = new Map<string, LoggedCause>()
 
   /** Takes all current problems, and a monotonic time. Returns whether a cause is still in its quiet period. */
-  update(owner: ProblemOwner, problems: ReadonlyArray<DatedProblem>, nowMs: number, log: Log): boolean {
+  update(owner: ProblemOwner, problems: ReadonlyArray<DatedFinding>, nowMs: number, log: Log): boolean {
     const current = Map.groupBy(problems.filter((one) => chooseLevel(owner, one) !== null), identifyCause)
     const started: Array<LoggedCause> = []
     let isWaiting = false
@@ -108,11 +122,11 @@ export class CauseLog {
     }
   }
 
-  #logEnds(current: ReadonlyMap<string, ReadonlyArray<DatedProblem>>, nowMs: number, log: Log): void {
+  #logEnds(current: ReadonlyMap<string, ReadonlyArray<DatedFinding>>, nowMs: number, log: Log): void {
     const gone = [...this.#logged].filter(([key]) => !current.has(key))
     if (gone.length === 0) return
     for (const [key] of gone) this.#logged.delete(key)
-    const identify = (one: FlowProblem): string => [one.code, one.severity, nameSubject(one) ?? one.id].join()
+    const identify = (one: Finding): string => [one.code, one.severity, nameSubject(one) ?? one.id].join()
     const remaining = new Set([...current.values()].flat().map(identify))
     // A subject that has the same problem for another cause has not recovered.
     const ended = gone.map(([, cause]) => cause).filter(({ level, problems }) =>

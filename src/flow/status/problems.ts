@@ -1,85 +1,55 @@
-/** A problem of a running flow, and the owner that reports it to the flow's store (problemStore.ts). */
+/** The findings of a running flow, and the owners that report them to the flow's store (problemStore.ts). */
 import { findDefinition } from "../../catalog/catalog.ts"
 import type { ConditionLevel } from "../../util/logOnChange.ts"
-import { type Advice, describeFinding, type Finding } from "../findings/finding.ts"
-import { partitionName } from "../../kafka/wire/partitionName.ts"
+import type { Finding } from "../findings/finding.ts"
+import type { GroupedFinding } from "../findings/grouping.ts"
 
-/** A finding, or a part of one. Without a subject it is about the flow, and without a severity it is more than a note. */
-export interface FlowProblem extends Partial<Omit<Finding, "code" | "message">> {
-  /** Any string, because the leader may run a later release. */
-  readonly code?: string
-  readonly message: string
-  /** Narrows a subject that is a topic. */
-  readonly partition?: number
-  /** The topics that a problem of the whole flow affects, the worst first. */
-  readonly topics?: ReadonlyArray<string>
-  /** Tells apart the causes that `cause` does not. Without both, each message is a cause of its own. */
-  readonly id?: string
-  /** Replaces its owner's grace period. */
-  readonly graceMs?: number
-  /** The log has it in full, even among many of its kind, because an operator has asked for that list. */
-  readonly hasOwnLine?: boolean
-  /** Monitoring does not count it, because it stays after its cause has ended. */
-  readonly raisesNoAlert?: boolean
-}
-
-export interface DatedProblem extends FlowProblem {
-  readonly owner: ProblemOwner
-  /** When its owner first reported it. */
-  readonly sinceMs: number
-  /** The same on the monotonic clock, for grace periods. */
-  readonly monotonicSinceMs: number
-}
-
+/** A part of the flow that reports findings. What a finding means, such as whether it blocks the flow, is in the catalog. */
 export interface ProblemOwner {
-  /** Unique among the owners with the same `shownAs`. A task or a stall has it as its label in onceover_control_problems. */
+  /** Unique in the flow. It is the label of onceover_control_problems for a task, and for an owner that blocks the flow. */
   readonly name: string
-  /**
-   * - state: why the flow is not running.
-   * - stall: it makes the flow blocked, and is its `reason`.
-   * - partition: it blocks a partition, and is that one's `reason`.
-   * - task: a row of `control`.
-   * - failover: a finding of the failover check.
-   * - broker: a broker that cannot be used.
-   * - summary: a warning that only the summary shows.
-   * - log: /status does not show it.
-   */
-  readonly shownAs: "state" | "stall" | "partition" | "task" | "failover" | "broker" | "summary" | "log"
-  /** A problem is neither shown, counted nor logged until it has lasted this long. */
-  readonly graceMs?: number
-  /** A problem is shown at once, but logged only after this time, together with those that have joined it. */
-  readonly quietMs?: number
-  /** Null leaves a problem out of the log. Default: "info" for a note, and otherwise "warn". */
-  readonly chooseLevel?: (problem: FlowProblem) => ConditionLevel | null
-  /** Words the log's first line. Default: the message. */
-  readonly describeStart?: (problem: FlowProblem) => string
-  /** Words the log's last line, from the subjects that the cause has affected. */
-  readonly describeEnd?: (subjects: string, count: number, first: FlowProblem) => string
-  /** The task is in /status before its first problem, and is "elsewhere" once it is withdrawn. */
+  /** It has a row in `control` of /status. */
+  readonly isTask?: boolean
+  /** The task has its row before its first finding, and is "elsewhere" once it is withdrawn. */
   readonly isAlwaysListed?: boolean
+  /** /status does not show its findings. They are for the log, or for a check that reads them. */
+  readonly isHidden?: boolean
+  /** A finding is neither shown, counted nor logged until it has lasted this long. */
+  readonly graceMs?: number
+  /** A finding is shown at once, but logged only after this time, together with those that have joined it. */
+  readonly quietMs?: number
+  /** Null leaves a finding out of the log. Default: "info" for a note, and otherwise "warn". */
+  readonly chooseLevel?: (finding: Finding) => ConditionLevel | null
+  /** The line that is logged when a cause starts. Default: the message. */
+  readonly describeStart?: (finding: Finding) => string
+  /** The line that is logged when a cause ends, from the subjects that it has affected. */
+  readonly describeEnd?: (subjects: string, count: number, first: Finding) => string
+}
+
+/** A finding that this process or another one has reported, and that has not ended. */
+export interface OpenFinding extends GroupedFinding, Pick<Finding, "severity"> {
+  readonly owner: Pick<ProblemOwner, "isTask" | "name">
+  /** When its owner first reported it, on the clock of that process. */
+  readonly sinceMs: number
+  /** Set if an earlier failover check found it, at this time in ISO 8601. */
+  readonly foundAt?: string
+  /** From another process: the target has rejected a record of the partition, so a retry will not unblock it. */
+  readonly isRejected?: boolean
 }
 
 export const NOT_LOGGED = (): null => null
 
-export const isNote = ({ severity }: FlowProblem): boolean => severity === "note"
+export const isNote = ({ severity }: Pick<Finding, "severity">): boolean => severity === "note"
 
 /**
- * Whether someone should act. The headline and monitoring both go by this. A warning about what the file or a team
+ * Whether an operator should act. The headline and monitoring both use this. A warning about what the file or a team
  * has chosen never ends, and neither would its alert.
  */
-export const needsAttention = (problem: FlowProblem): boolean => {
-  const { raisesNoAlert = problem.raisesNoAlert, severity } = findDefinition(problem.code ?? "") ?? {}
-  return !isNote(problem) && severity !== "warning" && raisesNoAlert !== true
+export const needsAttention = (finding: Pick<OpenFinding, "code" | "severity">): boolean => {
+  const { raisesNoAlert = false, severity } = findDefinition(finding.code) ?? {}
+  return !isNote(finding) && finding.severity !== "warning" && severity !== "warning" && !raisesNoAlert
 }
 
-export const adviceOf = ({ message, remedies = [] }: FlowProblem): Advice => ({ message, remedies })
-
-/** The message and its remedies on one line. */
-export const formatProblem = (problem: string | FlowProblem): string =>
-  typeof problem === "string" ? problem : describeFinding(adviceOf(problem))
-
-/** Null for a problem of the whole flow. */
-export const nameSubject = ({ partition, subject }: FlowProblem): string | null => {
-  if (subject === undefined || subject.kind === "flow") return null
-  return partition === undefined ? subject.name : partitionName(subject.name, partition)
-}
+/** The findings that block the whole flow, or those that each block a partition. */
+export const selectBlocking = <F extends OpenFinding>(findings: ReadonlyArray<F>, what: "flow" | "partition") =>
+  findings.filter(({ code }) => findDefinition(code)?.blocks === what)

@@ -5,9 +5,9 @@ import type { FlowSample } from "../../metrics/history.ts"
 import type { ControlStatus, StatusInput } from "../../metrics/status.ts"
 import { PAUSE_MS } from "../../kafka/wire/client/throttle.ts"
 import { type FlowState, isLagStale, type PartitionState } from "./flowState.ts"
-import type { AdviceStatus } from "../../metrics/failoverStatus.ts"
 import { layOutRemedies, toAdviceStatus } from "../findings/remedy.ts"
-import { nameSubject, adviceOf, type FlowProblem, formatProblem, isNote } from "./problems.ts"
+import { type Advice, aboutFlow, describeFinding, type Finding, makeFinding, nameSubject } from "../findings/finding.ts"
+import { isNote, type OpenFinding, selectBlocking } from "./problems.ts"
 import { partitionNameOf } from "../../kafka/wire/partitionName.ts"
 import { findDefinition } from "../../catalog/catalog.ts"
 import { sum } from "../../util/sum.ts"
@@ -34,11 +34,8 @@ const listPartitions = (
       : { ...at, lag: (at.lag ?? 0) + at.held }
   )
 
-export const toProblemStatus = (problem: FlowProblem): AdviceStatus =>
-  toAdviceStatus({ ...problem, ...adviceOf(problem) })
-
 /** The fields of a partition that a problem blocks. */
-export const describeBlock = ({ message, remedies = [] }: FlowProblem) => ({
+export const describeBlock = ({ message, remedies }: Advice) => ({
   state: "blocked" as const,
   reason: message,
   ...remedies.length > 0 && { remedyLines: layOutRemedies(remedies) }
@@ -105,40 +102,40 @@ export const listGroups = ({ metrics, state }: ReportedFlow, wallMs: number) => 
   ]
 }
 
-const IDLE_TASK: FlowProblem = { severity: "note", message: "it has nothing to do, because every topic is promoted" }
+const IDLE = "it has nothing to do, because every topic is promoted"
 
 /** The last result of a periodic task counts only while it is recent. */
 const listTasks = (state: FlowState, wallMs: number): ReadonlyArray<typeof ControlStatus.Type> => {
-  const isIdle = state.isUnprotected(wallMs)
+  const [flow, isIdle] = [aboutFlow(state.name), state.isUnprotected(wallMs)]
   const reports = new Map(state.problems.listTasks().map((task) => [task.name, task]))
   return [...new Set([...reports.keys(), ...state.taskAges.tasks.keys()])].flatMap((task) => {
     const [last, age] = [reports.get(task), state.taskAges.tasks.get(task)]
-    const toStatus = (problems: ReadonlyArray<FlowProblem>, isElsewhere = false) => {
+    const toStatus = (problems: ReadonlyArray<Finding>, isElsewhere = false) => {
       const sorted = problems.toSorted((a, b) => Number(isNote(a)) - Number(isNote(b)))
       return [{
         task,
         state: isElsewhere ? "elsewhere" as const : problems.every(isNote) ? "ok" as const : "problem" as const,
-        reasonDetails: sorted.map(toProblemStatus),
+        reasonDetails: sorted.map(toAdviceStatus),
         at: formatTime(last?.atMs ?? null),
         ...(age === undefined ? {} : { succeededAt: formatTime(age.succeededAtMs) })
       }]
     }
-    if (age !== undefined && isIdle) return toStatus([IDLE_TASK])
-    if (age?.isOverdue(wallMs) === true) return toStatus([{ message: age.describeOverdue() }])
+    if (age !== undefined && isIdle) return toStatus([makeFinding("task-note", flow, IDLE)])
+    if (age?.isOverdue(wallMs) === true) return toStatus([makeFinding("task-failed", flow, age.describeOverdue())])
     return last === undefined ? [] : toStatus(last.problems, last.isElsewhere)
   })
 }
 
 /** The reason of a blocked flow. */
-export const describeBlockage = (stalls: ReadonlyArray<FlowProblem>, blocks: ReadonlyArray<FlowProblem>): string => {
+export const describeBlockage = (stalls: ReadonlyArray<OpenFinding>, blocks: ReadonlyArray<OpenFinding>): string => {
   // A partition is listed without its command, because other text may follow.
-  const reasons = [...stalls.map(formatProblem), ...blocks.map((one) => `${nameSubject(one)}: ${one.message}`)]
+  const reasons = [...stalls.map(describeFinding), ...blocks.map((one) => `${nameSubject(one)}: ${one.message}`)]
   return listFirst(reasons, 3, "; ")
 }
 
 /** Reports "running" only if records can flow. A stall or a blocked partition is reported as "blocked". */
 export const describeState = (state: FlowState): Pick<FlowState, "reason" | "state"> => {
-  const stalls = state.problems.list("stall")
+  const stalls = selectBlocking(state.problems.list(), "flow")
   const blocks = state.state === "running" ? state.blocks : []
   // A starting flow shows what it is waiting for, such as topics that the target has not created yet.
   if (stalls.length + blocks.length === 0 || (state.state !== "running" && state.state !== "starting")) {

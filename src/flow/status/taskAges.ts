@@ -1,6 +1,6 @@
 /** When each of the leader's periodic tasks, and the sync of each group, last succeeded. Times are on this process's clock. */
 import type { GroupSyncState } from "../../metrics/flowMetrics.ts"
-import type { FlowProblem } from "./problems.ts"
+import type { Finding } from "../findings/finding.ts"
 
 export const GROUPS_TASK = "groups"
 
@@ -31,7 +31,7 @@ export class SuccessAge {
 export class TaskAge extends SuccessAge {
   passStartedAtMs = this.sinceMs
   /** Why the last pass did not succeed, or null. */
-  failure: FlowProblem | null = null
+  failure: Finding | null = null
 
   describeOverdue(): string {
     return `no pass has succeeded since ${new Date(this.sinceMs).toISOString()}: ${

@@ -28,6 +28,7 @@ import { FRESH_MS, type OwnedPartition, OwnedPartitions, type OwnedPartitionsOpt
 import { makePadder, needsPadding, type PaddingFailure } from "./padding.ts"
 import type { EqualPartition } from "./targetLogs.ts"
 import { NOT_LOGGED, type ProblemOwner } from "../../flow/status/problems.ts"
+import { aboutFlow, makeFindings } from "../../flow/findings/finding.ts"
 
 export interface EqualLaneOptions extends OwnedPartitionsOptions, AppendOptions {
   /** Null if the topic with this id is not mirrored. */
@@ -251,7 +252,7 @@ export class EqualLane {
   get #pad(): Effect.Effect<never> {
     const { log, state, task } = this.#options
     // The progress is logged below.
-    const owner: ProblemOwner = { name: task, shownAs: "task", chooseLevel: NOT_LOGGED }
+    const owner: ProblemOwner = { name: task, isTask: true, chooseLevel: NOT_LOGGED }
     const step = makePadder(this.#options, this.#owned, this.#append)
     let loggedAtMs = -Infinity
     let round = 0
@@ -259,7 +260,7 @@ export class EqualLane {
       const changed = this.#needsPadding.next
       const all = this.#owned.filter(needsPadding)
       const reasons = all.flatMap((at) => at.log === null ? [] : [describePadding(at, at.log)])
-      state.problems.report(owner, reasons.map((message) => ({ message })))
+      state.problems.report(owner, makeFindings("padding-pending", aboutFlow(state.name), reasons))
       if (all.length === 0) return yield* changed
       // Round-robin, so that partitions that fail do not hold up the others.
       const first = round++ % Math.ceil(all.length / PARTITIONS_PER_STEP) * PARTITIONS_PER_STEP

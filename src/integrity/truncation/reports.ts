@@ -6,8 +6,8 @@
  */
 import { makeCommand } from "../../flow/findings/commandText.ts"
 import { START_OVER } from "../../flow/errors.ts"
-import { aboutTopic } from "../../flow/findings/finding.ts"
-import { type FlowProblem, NOT_LOGGED, type ProblemOwner } from "../../flow/status/problems.ts"
+import { aboutTopic, type Finding, makeFinding } from "../../flow/findings/finding.ts"
+import { NOT_LOGGED, type ProblemOwner } from "../../flow/status/problems.ts"
 import { pluralize } from "../../util/plural.ts"
 import type { FoundGap } from "../../progress/gaps/sourceGaps.ts"
 import { type MirroredPartition, toSourcePartition } from "../../offsets/snapshot.ts"
@@ -16,7 +16,7 @@ import type { LogDoubt } from "./knownLogs.ts"
 import { nameOf } from "./logEnds.ts"
 
 /** The truncations whose replay has not started. The gap and the finding partition-stalled log them. */
-export const TRUNCATIONS: ProblemOwner = { name: "truncation", shownAs: "log", chooseLevel: NOT_LOGGED }
+export const TRUNCATIONS: ProblemOwner = { name: "truncation", isHidden: true, chooseLevel: NOT_LOGGED }
 
 const CAUSES = "as after an unclean leader election or a restore from a backup"
 
@@ -85,7 +85,7 @@ const NARROWER_REPLAY =
 const OTHER_PARTITIONS =
   "Without an offset map, a flow that was killed may not notice a restore in every partition, so replay each restored topic in that way"
 
-export const toDoubtProblem = (at: MirroredPartition, doubt: LogDoubt, context: DoubtContext): FlowProblem => {
+export const toDoubtProblem = (at: MirroredPartition, doubt: LogDoubt, context: DoubtContext): Finding => {
   const { file, flow, lastGeneration } = context
   const command = makeCommand("replay", file, {
     flow,
@@ -95,31 +95,26 @@ export const toDoubtProblem = (at: MirroredPartition, doubt: LogDoubt, context: 
     generation: lastGeneration === 0 ? null : lastGeneration + 1,
     yes: true
   })
-  return {
-    subject: aboutTopic(at.topic.source),
+  const message = `${nameOf(at)}: ${describeDoubt(doubt, context)}. Its new records wait for a replay`
+  return makeFinding("partition-stalled", aboutTopic(at.topic.source), message, {
     partition: at.partition,
-    message: `${nameOf(at)}: ${describeDoubt(doubt, context)}. Its new records wait for a replay`,
     remedies: [
       { text: "To mirror every record that may be new", command },
       { text: NARROWER_REPLAY },
       ...context.hasOffsetMap ? [] : [{ text: OTHER_PARTITIONS }]
     ]
-  }
+  })
 }
 
 /** `refusal`: why the flow cannot order the replay. */
-export const toTruncationProblem = (
-  at: MirroredPartition,
-  truncation: Truncation,
-  refusal: string | null
-): FlowProblem => ({
-  id: `${nameOf(at)} ${refusal}`,
-  subject: aboutTopic(at.topic.source),
-  partition: at.partition,
-  message: `${describeTruncation(at, truncation)}. Its new records wait for a replay from offset ${truncation.from}${
-    refusal === null ? "" : `, which the flow cannot start: ${refusal}`
-  }`,
-  remedies: refusal === null
-    ? []
-    : [{ text: "Fix that cause. The flow then starts the replay by itself" }, { text: START_OVER }]
-})
+export const toTruncationProblem = (at: MirroredPartition, truncation: Truncation, refusal: string | null): Finding => {
+  const wait = `${describeTruncation(at, truncation)}. Its new records wait for a replay from offset ${truncation.from}`
+  const message = refusal === null ? wait : `${wait}, which the flow cannot start: ${refusal}`
+  return makeFinding("partition-stalled", aboutTopic(at.topic.source), message, {
+    id: `${nameOf(at)} ${refusal}`,
+    partition: at.partition,
+    remedies: refusal === null
+      ? []
+      : [{ text: "Fix that cause. The flow then starts the replay by itself" }, { text: START_OVER }]
+  })
+}

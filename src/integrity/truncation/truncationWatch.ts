@@ -26,7 +26,6 @@ import { type FlowCommands, planSkipRemovals } from "../../flow/state/flowComman
 import { findLastGeneration } from "../../flow/state/replays.ts"
 import type { ControlRecord } from "../../flow/control/recordKind.ts"
 import type { FlowState } from "../../flow/status/flowState.ts"
-import { formatProblem } from "../../flow/status/problems.ts"
 import type { EndOffsets } from "../../kafka/admin/endOffsets.ts"
 import type { GapError } from "../../kafka/group/errors.ts"
 import { skipAvoidedBrokers } from "../../kafka/wire/avoidedBrokers.ts"
@@ -77,6 +76,7 @@ import { rest } from "../../util/pace.ts"
 import { planGapRemoval, planGapResets } from "./reusedOffsets.ts"
 import { getTurn } from "../../flow/state/directions.ts"
 import type { ReusedOffsets } from "../../flow/state/commandRecords.ts"
+import { describeFinding } from "../../flow/findings/finding.ts"
 
 export interface WatchedFlow
   extends
@@ -521,7 +521,7 @@ export class TruncationWatch {
       const watches = this.#listWatches()
       yield* this.#checkRepeatedly(watches)
       const willRestart = watches.some(({ state }) => state.kind === "truncated" && state.refusal === null)
-      return willRestart ? yield* Effect.never : this.#listProblems().map(formatProblem)
+      return willRestart ? yield* Effect.never : this.#listProblems().map(describeFinding)
     })
   }
 

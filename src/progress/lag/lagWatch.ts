@@ -7,8 +7,9 @@ import { partitionIndexes } from "../../kafka/wire/partitionName.ts"
 import { nameBeforeRouting } from "../../mirror/transforms/routed.ts"
 import { observeLag, type ProgressTracker } from "./lag.ts"
 import { LagAges } from "./lagAge.ts"
-import { findCause } from "../../flow/findings/finding.ts"
-import { type FlowProblem, NOT_LOGGED, type ProblemOwner } from "../../flow/status/problems.ts"
+import { aboutFlow, findCause, type Finding, makeFinding } from "../../flow/findings/finding.ts"
+import type { FindingCause } from "../../metrics/failoverStatus.ts"
+import { NOT_LOGGED, type ProblemOwner } from "../../flow/status/problems.ts"
 import { CurrentPace } from "../../util/pace.ts"
 
 export type LagMetrics = Pick<FlowMetrics, "forgetTopic" | "lagSeconds" | "secondsAtRisk" | "unknownLag">
@@ -48,15 +49,10 @@ const forgetRemoved = ({ state, topics }: ProgressTracker, metrics: LagMetrics):
 }
 
 /** Owns the reasons why the last poll failed or missed a broker. The finding lag-unknown reports them once they matter. */
-export const LAG_POLL: ProblemOwner = { name: "lag", shownAs: "log", chooseLevel: NOT_LOGGED }
+export const LAG_POLL: ProblemOwner = { name: "lag", isHidden: true, chooseLevel: NOT_LOGGED }
 
-const toPollFailure = (error: Error): FlowProblem => ({ message: error.message, cause: findCause(error) })
-
-/** Lists why a poll has missed partitions. A broker that is down comes first, because the others then respond with errors too. */
-const listUnpolled = ({ cluster }: ProgressTracker, ends: EndOffsets | null): ReadonlyArray<FlowProblem> => [
-  ...cluster.problems().map(({ address, message }) => ({ message, cause: { broker: address } })),
-  ...ends?.failure === undefined ? [] : [toPollFailure(ends.failure)]
-]
+const reportUnpolled = (flow: string, message: string, cause: FindingCause): Finding =>
+  makeFinding("lag-unknown", aboutFlow(flow), message, { cause })
 
 export const watchLag = (parts: ProgressTracker, metrics: LagMetrics): Effect.Effect<never> => {
   const { state } = parts
@@ -80,10 +76,13 @@ export const watchLag = (parts: ProgressTracker, metrics: LagMetrics): Effect.Ef
     const before = polls++ % POLLS_PER_FULL_POLL === 0 ? null : ends
     const result = yield* Effect.result(skipAvoidedBrokers(observeLag(parts, before)))
     ends = Result.getOrNull(result)
-    state.problems.report(
-      LAG_POLL,
-      Result.isFailure(result) ? [toPollFailure(result.failure)] : listUnpolled(parts, ends)
-    )
+    const failure = Result.isFailure(result) ? result.failure : result.success?.failure
+    const unusable = Result.isFailure(result) ? [] : parts.cluster.problems()
+    // A broker that is down comes first, because the others then respond with errors too.
+    state.problems.report(LAG_POLL, [
+      ...unusable.map(({ address, message }) => reportUnpolled(state.name, message, { broker: address })),
+      ...failure === undefined ? [] : [reportUnpolled(state.name, failure.message, findCause(failure))]
+    ])
     // Also after a failure: the records that were waiting keep getting older.
     seconds = yield* ages.update()
   })

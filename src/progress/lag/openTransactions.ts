@@ -86,7 +86,7 @@ const describeStall = (one: HeldTransaction): string =>
 
 export const END_TRANSACTION = "Check its producer, or abort it with kafka-transactions.sh"
 
-export const OPEN_TRANSACTIONS: ProblemOwner = { name: "transactions", shownAs: "task" }
+export const OPEN_TRANSACTIONS: ProblemOwner = { name: "transactions", isTask: true }
 const OWNERS_TIMEOUT_MS = 2_000
 
 /** The finding about a topic's transactions that were open when the source last reported it. */
@@ -135,13 +135,13 @@ export const reportOpenTransactions = (
     const stalled = new Set(stallWatch.check(ends, now).map(({ partition }) => partition))
     state.problems.report(
       OPEN_TRANSACTIONS,
-      held.filter(({ partition }) => stalled.has(partition)).map((one) => ({
-        id: `${one.partition} ${one.offset}`,
-        subject: aboutTopic(topicIn(one.partition)),
-        partition: Number(one.partition.slice(topicIn(one.partition).length + 1)),
-        message: describeStall(one),
-        remedies: [{ text: END_TRANSACTION }]
-      }))
+      held.filter(({ partition }) => stalled.has(partition)).map((one) =>
+        makeFinding("source-transaction-open", aboutTopic(topicIn(one.partition)), describeStall(one), {
+          id: `${one.partition} ${one.offset}`,
+          partition: Number(one.partition.slice(topicIn(one.partition).length + 1)),
+          remedies: [{ text: END_TRANSACTION }]
+        })
+      )
     )
   })
 }

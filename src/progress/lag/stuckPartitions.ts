@@ -31,6 +31,7 @@ import { failAfter } from "../../util/timeout.ts"
 import { plainError } from "../../util/plainError.ts"
 import type { ProblemOwner } from "../../flow/status/problems.ts"
 import { runCheck } from "../../flow/status/periodicCheck.ts"
+import { aboutFlow, makeFinding } from "../../flow/findings/finding.ts"
 
 export interface StuckPartitionsOptions
   extends Pick<SourceMonitor, "cluster" | "committed" | "groupId" | "log" | "state">
@@ -60,7 +61,7 @@ const LEAVE_TIMEOUT_MS = 60_000
 /** A failed reset is retried at the next multiple of this time, so that all processes retry together. */
 const RETRY_MS = 600_000
 const MAX_SCAN_BYTES = 4 * 1024 * 1024
-const STALL: ProblemOwner = { name: "share group", shownAs: "stall" }
+const STALL: ProblemOwner = { name: "share group" }
 
 class ResetRejected extends plainError("ResetRejected") {}
 
@@ -209,7 +210,7 @@ export class StuckPartitions {
     const { groupId, state } = this.#options
     const where = listFirst(this.#stuck)
     this.#problem = `share group ${groupId} is stalled in ${where} at aborted or compacted offsets, and ${obstacle}`
-    state.problems.report(STALL, [{ message: this.#problem }])
+    state.problems.report(STALL, [makeFinding("flow-blocked", aboutFlow(state.name), this.#problem)])
   }
 
   get watch(): Effect.Effect<never> {

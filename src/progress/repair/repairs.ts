@@ -27,10 +27,12 @@ import type { CopyUnit } from "../../mirror/copy/copyUnit.ts"
 import type { Delivery, Ordering, AckSummary, OffsetAck, Source } from "../../mirror/sources/delivery.ts"
 import type { LaneEvents } from "../../mirror/laneEvents.ts"
 import { fetchHole, isOverdue, isRepair } from "../../mirror/sources/fetchHole.ts"
+import type { FlowState } from "../../flow/status/flowState.ts"
 import type { PeriodicCheck } from "../../flow/status/periodicCheck.ts"
 import { findHoles } from "./holes.ts"
 import type { Log } from "../../util/log.ts"
 import { findReportedEnd, planReportedEnd } from "../../flow/state/repair.ts"
+import { aboutFlow, makeFindings } from "../../flow/findings/finding.ts"
 
 /** The current state of a source partition in the share group and in the log. */
 export interface RepairPartitionState extends SourcePartition {
@@ -174,8 +176,10 @@ export class Repairs {
   })
 
   /** Reports what the last check could not do. A promoted topic is not repaired, and its source may stay down. */
-  makeReport(isPromoted: () => boolean): PeriodicCheck {
-    const check = Effect.sync(() => isPromoted() ? [] : this.#problems.map((message) => ({ message })))
+  makeReport(state: Pick<FlowState, "isPromoted" | "name">): PeriodicCheck {
+    const check = Effect.sync(() =>
+      makeFindings("task-failed", aboutFlow(state.name), state.isPromoted ? [] : this.#problems)
+    )
     return { owner: REPAIR_TASK, check, wait: REPORT_INTERVAL_MS, waitsFirst: true }
   }
 

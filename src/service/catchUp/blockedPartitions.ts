@@ -7,9 +7,9 @@ import type { WireError } from "../../kafka/wire/errors.ts"
 import { partitionName, topicIn } from "../../kafka/wire/partitionName.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
 import type { FlowState } from "../../flow/status/flowState.ts"
-import { type FlowProblem, formatProblem, nameSubject } from "../../flow/status/problems.ts"
 import { TRUNCATIONS } from "../../integrity/truncation/reports.ts"
 import { ABANDON_AFTER_MS } from "../../flow/patience.ts"
+import { describeFinding, type Finding, nameSubject } from "../../flow/findings/finding.ts"
 
 /** Returns null if the target topic exists, otherwise why it could not be created. */
 export type EnsureOutput = (
@@ -37,7 +37,7 @@ export class BlockedPartitions {
   /** Each partition's count of mirrored records, and the time when it last changed. */
   readonly #lastProgress = new Map<string, { readonly mirrored: number; readonly sinceMs: number }>()
   /** By partition name, as of one poll. A restore can affect thousands of partitions. */
-  #truncations = { atMs: NaN, problems: new Map<string | null, FlowProblem>() }
+  #truncations = { atMs: NaN, problems: new Map<string | null, Finding>() }
 
   /** `leftOut` returns why a source topic is not being mirrored, or null if it is. `whyStopped`: why a command has stopped it. */
   constructor(
@@ -91,9 +91,9 @@ export class BlockedPartitions {
   }
 
   /** A truncation that waits for the operator. One without a remedy is about to restart the flow for its replay. */
-  #findTruncation(name: string, atMs: number): FlowProblem | undefined {
+  #findTruncation(name: string, atMs: number): Finding | undefined {
     if (this.#truncations.atMs !== atMs) {
-      const waiting = this.#state.problems.listOf(TRUNCATIONS).filter(({ remedies = [] }) => remedies.length > 0)
+      const waiting = this.#state.problems.listOf(TRUNCATIONS).filter(({ remedies }) => remedies.length > 0)
       this.#truncations = { atMs, problems: new Map(waiting.map((problem) => [nameSubject(problem), problem])) }
     }
     return this.#truncations.problems.get(name)
@@ -115,13 +115,13 @@ export class BlockedPartitions {
       return this.#isStalled(NO_COUNT, name, atMs) ? `${name} is not mirrored to its end: ${leftOut}` : null
     }
     const truncation = this.#findTruncation(name, atMs)
-    if (truncation !== undefined) return this.#isStalled(NO_COUNT, name, atMs) ? formatProblem(truncation) : null
+    if (truncation !== undefined) return this.#isStalled(NO_COUNT, name, atMs) ? describeFinding(truncation) : null
     if (this.#lastProgress.get(name)?.mirrored === NO_COUNT) this.#lastProgress.delete(name)
     const at = this.#state.partitions.get(name)
     const block = at && this.#state.findBlock(at)
     if (at === undefined || block === undefined) return null
     if (this.#state.isNonRetriable(at) && this.#isStalled(at.mirrored, name, atMs)) {
-      return `${name} is not mirrored to its end: ${formatProblem(block)}`
+      return `${name} is not mirrored to its end: ${describeFinding(block)}`
     }
     for (const [topic, { reason, sinceMs }] of this.#refusals.get(name) ?? []) {
       if (atMs - sinceMs < ABANDON_AFTER_MS) continue

@@ -1,33 +1,27 @@
-/** The problems that follow from a flow's figures and from the passing of time, and that no task reports. */
+/** The findings that follow from a flow's figures and from the passing of time, and that no task reports. */
 import type { ThrottlePeriod } from "../../kafka/wire/client/throttle.ts"
 import { partitionNameOf, type TopicPartition } from "../../kafka/wire/partitionName.ts"
 import { sum } from "../../util/sum.ts"
 import { formatSpan, listFirst } from "../../util/text.ts"
-import { aboutTopic } from "../../flow/findings/finding.ts"
+import { aboutFlow, aboutTopic, type Finding, makeFinding } from "../../flow/findings/finding.ts"
 import type { FlowEnd } from "../../flow/status/brokerProblems.ts"
 import { type FlowState, isLagStale } from "../../flow/status/flowState.ts"
-import { type FlowProblem, NOT_LOGGED, type ProblemOwner } from "../../flow/status/problems.ts"
+import { NOT_LOGGED, type OpenFinding, type ProblemOwner, selectBlocking } from "../../flow/status/problems.ts"
 import { listReachFindings } from "../../flow/status/reach.ts"
-import { countOf, type ReportedFlow, type SummaryFacts } from "./facts.ts"
+import { countOf, isFrom, isTopicStall, type ReportedFlow, type SummaryFacts } from "./facts.ts"
 import { listThrottling } from "../../flow/status/statusDocument.ts"
 
-const makeOwner = (name: string): ProblemOwner => ({ name, shownAs: "summary", chooseLevel: NOT_LOGGED })
-
-export const PAUSE = makeOwner("pause")
-export const BACKLOG = makeOwner("backlog")
+/** Pauses, a backlog, a lowered guarantee and overdue tasks. */
+const CONDITIONS: ProblemOwner = { name: "conditions", chooseLevel: NOT_LOGGED }
 /** Topics whose records are being left out. */
-export const LEFT_OUT = makeOwner("left out")
-export const GUARANTEE = makeOwner("guarantee")
-/** Periodic tasks without a recent success. */
-export const OVERDUE = makeOwner("overdue")
-/** The flow has other processes, whose problems this one cannot read. A start, a rebalance or a freeze causes that for a moment. */
-export const UNKNOWN_OTHERS: ProblemOwner = { ...makeOwner("other processes"), graceMs: 20_000 }
+export const LEFT_OUT: ProblemOwner = { name: "left out" }
+/** The flow has other processes, whose findings this one cannot read. A start, a rebalance or a freeze causes that for a moment. */
+export const UNKNOWN_OTHERS: ProblemOwner = { name: "other processes", chooseLevel: NOT_LOGGED, graceMs: 20_000 }
 export const SIDELINED: ProblemOwner = {
   name: "reach",
-  shownAs: "summary",
   describeEnd: (_subjects, _count, { cause }) => `instance ${cause?.process} has returned, or has stopped`
 }
-const WAITS: ProblemOwner = { name: "waits", shownAs: "stall" }
+const WAITS: ProblemOwner = { name: "waits" }
 
 /** A flow whose oldest waiting record is younger than this keeps up. */
 export const MAX_USUAL_LAG_SECONDS = 60
@@ -36,25 +30,25 @@ const SILENT_MS = 10_000
 /** A quota normally only slows a flow. It is reported as blocking if nothing was mirrored for this long. */
 const STARVED_MS = 120_000
 
-export const listLeftOut = ({ problems }: SummaryFacts) => problems.filter(({ owner }) => owner.name === LEFT_OUT.name)
+export const listLeftOut = ({ problems }: SummaryFacts) => problems.filter((one) => isFrom(LEFT_OUT, one))
 
 /** Returns a test for the finding about a topic's left-out records, if more of them are being left out. */
 export const makeLeftOutTest = (facts: SummaryFacts) => {
-  const topics = new Set(listLeftOut(facts).map(({ subject }) => subject?.name))
-  return ({ code, subject }: FlowProblem): boolean => code === "records-left-out" && topics.has(subject?.name)
+  const topics = new Set(listLeftOut(facts).map(({ subject }) => subject.name))
+  return ({ code, subject }: Pick<OpenFinding, "code" | "subject">): boolean =>
+    code === "records-left-out" && topics.has(subject.name)
 }
 
 export const findWeakerGuarantee = (
-  { effective, reasons, wanted }: ReportedFlow["guarantee"]
-): ReadonlyArray<FlowProblem> => (effective ?? wanted) === wanted ? [] : [{ message: reasons.join("; ") }]
+  { guarantee: { effective, reasons, wanted }, name }: Pick<ReportedFlow, "guarantee" | "name">
+): ReadonlyArray<Finding> =>
+  (effective ?? wanted) === wanted ? [] : [makeFinding("guarantee-lowered", aboutFlow(name), reasons.join("; "))]
 
 export const findPauses = (
   paused: ReadonlyArray<string>,
   makeCommand: SummaryFacts["makeCommand"]
-): ReadonlyArray<FlowProblem> =>
-  paused.map((topic) => ({
-    subject: aboutTopic(topic),
-    message: `nothing is mirrored from ${topic}`,
+): ReadonlyArray<Finding> =>
+  paused.map((topic) => makeFinding("topic-paused", aboutTopic(topic), `nothing is mirrored from ${topic}`, {
     remedies: [{ text: "To resume mirroring", command: makeCommand("resume", { topic }) }]
   }))
 
@@ -65,9 +59,10 @@ interface LaggingPartition extends TopicPartition {
 
 /** Takes the partitions of topics that are neither blocked nor paused, because those have their own headlines. */
 export const findBacklog = (
+  flow: string,
   partitions: ReadonlyArray<LaggingPartition>,
   throttling: NonNullable<ReportedFlow["throttling"]>
-): ReadonlyArray<FlowProblem> => {
+): ReadonlyArray<Finding> => {
   const lagging = partitions.filter(({ lag }) => lag)
   const seconds = lagging.reduce((most, { lagSeconds }) => Math.max(most, lagSeconds ?? 0), 0)
   if (seconds <= MAX_USUAL_LAG_SECONDS) return []
@@ -82,24 +77,28 @@ export const findBacklog = (
     ? "If the lag shrinks, wait. If it does not, see docs/guides/troubleshooting.md#tuning"
     : `The flow is throttled. To let it catch up sooner, raise ${quotas.join(" and ")}`
   const message = `it has ${records} to mirror, the oldest ${formatSpan(seconds)} old, mostly in ${listFirst(worst)}`
-  return [{ message, remedies: [{ text }], topics: [...new Set(late.map(({ topic }) => topic))] }]
+  const topics = [...new Set(late.map(({ topic }) => topic))]
+  return [makeFinding("flow-lagging", aboutFlow(flow), message, { remedies: [{ text }], topics })]
 }
 
 /** Why a flow mirrors nothing although no request has failed. */
-const findWait = (state: FlowState, wallMs: number): ReadonlyArray<FlowProblem> => {
-  const isExplained = state.problems.list("stall", "partition").some(({ owner }) => owner !== WAITS)
+const findWait = (state: FlowState, wallMs: number): ReadonlyArray<Finding> => {
+  const isExplained = state.blockedCount > 0 ||
+    selectBlocking(state.problems.list(), "flow").some(({ owner }) => owner !== WAITS)
   if (state.state !== "running" || isExplained) return []
   const silentMs = wallMs - (state.waitingSinceMs ?? wallMs)
   if (silentMs >= SILENT_MS) {
     const message = `"${state.target}" has not responded to produced records for ${Math.floor(silentMs / 1000)} s`
-    return [{ message, cause: { cluster: "target" } }]
+    return [makeFinding("flow-blocked", aboutFlow(state.name), message, { cause: { cluster: "target" } })]
   }
-  const findStarvation = (end: FlowEnd, period: ThrottlePeriod, remedy: string): ReadonlyArray<FlowProblem> => {
+  const findStarvation = (end: FlowEnd, period: ThrottlePeriod, remedy: string): ReadonlyArray<Finding> => {
     const heldMs = wallMs - (state.throttledSinceMs(wallMs, period) ?? wallMs)
     const message = `"${state[end]}" throttles the flow with a quota, and nothing was mirrored for ${
       Math.floor(heldMs / 1000)
     } s. ${remedy}`
-    return heldMs < STARVED_MS ? [] : [{ id: `quota of the ${end}`, message }]
+    return heldMs < STARVED_MS
+      ? []
+      : [makeFinding("flow-blocked", aboutFlow(state.name), message, { id: `quota of the ${end}` })]
   }
   return [
     ...findStarvation(
@@ -115,23 +114,24 @@ const findWait = (state: FlowState, wallMs: number): ReadonlyArray<FlowProblem> 
   ].slice(0, 1)
 }
 
-const findOverdueTasks = ({ taskAges }: FlowState, wallMs: number): ReadonlyArray<FlowProblem> =>
-  [...taskAges.tasks].filter(([, age]) => age.isOverdue(wallMs)).map(([task, age]) => ({
-    id: task,
-    message: age.describeOverdue(),
-    cause: { ...age.failure?.cause, task }
-  }))
+const findOverdueTasks = ({ name, taskAges }: FlowState, wallMs: number): ReadonlyArray<Finding> =>
+  [...taskAges.tasks].filter(([, age]) => age.isOverdue(wallMs)).map(([task, age]) =>
+    makeFinding("task-failed", aboutFlow(name), age.describeOverdue(), {
+      id: task,
+      cause: { ...age.failure?.cause, task }
+    })
+  )
 
-/** Reports these problems to the flow's store. It takes one pass over the partitions. */
+/** Reports these findings to the flow's store. It takes one pass over the partitions. */
 export const reportConditions = (state: FlowState, makeCommand: SummaryFacts["makeCommand"], wallMs: number): void => {
   const { guarantee, partitions, problems, topicStates } = state
   const paused = [...topicStates].flatMap(([topic, topicState]) => topicState === "paused" ? [topic] : [])
   // A topic that is blocked or stalled has its own headline.
-  const stalls = state.failover?.findings.filter(({ code }) => code === "partition-stalled") ?? []
+  const stalls = state.failover?.findings.filter(isTopicStall) ?? []
   const behind = partitions.values().filter((at) => Boolean(at.lag || at.held) && !isLagStale(at, wallMs)).toArray()
   const explained = new Set([
     ...stalls.map(({ subject }) => subject.name),
-    ...state.peers.problems.flatMap(({ owner, subject }) => owner.shownAs === "partition" ? subject?.name ?? [] : []),
+    ...selectBlocking(state.peers.problems, "partition").map(({ subject }) => subject.name),
     ...behind.filter((at) => state.findBlock(at) !== undefined).map(({ topic }) => topic)
   ])
   const lagging = behind.filter(({ topic }) =>
@@ -139,10 +139,12 @@ export const reportConditions = (state: FlowState, makeCommand: SummaryFacts["ma
   ).map((at) => ({ ...at, lag: (at.lag ?? 0) + at.held }))
   problems.report(WAITS, findWait(state, wallMs))
   problems.report(SIDELINED, listReachFindings(state, state.reach))
-  problems.report(PAUSE, findPauses(paused, makeCommand))
   // A process that has just started always finds old records, and has not had the time to catch up.
   const isNew = wallMs - state.createdAtMs < MAX_USUAL_LAG_SECONDS * 1000
-  problems.report(BACKLOG, isNew ? [] : findBacklog(lagging, listThrottling(state, wallMs)))
-  problems.report(GUARANTEE, guarantee.effective === "unknown" ? [] : findWeakerGuarantee(guarantee))
-  problems.report(OVERDUE, findOverdueTasks(state, wallMs))
+  problems.report(CONDITIONS, [
+    ...findPauses(paused, makeCommand),
+    ...isNew ? [] : findBacklog(state.name, lagging, listThrottling(state, wallMs)),
+    ...guarantee.effective === "unknown" ? [] : findWeakerGuarantee(state),
+    ...findOverdueTasks(state, wallMs)
+  ])
 }

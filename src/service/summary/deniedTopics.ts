@@ -1,25 +1,21 @@
 /** Connects a topic's blocked partitions and its stall to the finding that the mirror has no access to the topic. Pure. */
 import { findDefinition } from "../../catalog/catalog.ts"
 import { TOPIC_AUTHORIZATION_FAILED } from "../../kafka/wire/protocol/errorCodes.ts"
+import { isTopicStall } from "./facts.ts"
 import type { Symptom } from "./symptoms.ts"
 
-const nameTopic = ({ problem }: Symptom): string => problem.subject?.name ?? ""
+const nameTopic = ({ finding }: Symptom): string => finding.subject.name
 
-const toDeniedTrait = (denial: Symptom): string => `denied ${nameTopic(denial)}`
+const toDeniedLink = (denial: Symptom): string => `denied ${nameTopic(denial)}`
 
-/** Counts only a denial that was observed. A check that could not run does not show that access is denied. */
-const isDenial = ({ problem: { code = "", owner, subject } }: Symptom): boolean => {
-  const { followsDenial = false, kind } = findDefinition(code) ?? {}
-  const isObserved = code === "mirror-denied" || (followsDenial && kind === "state")
-  return isObserved && owner.shownAs === "failover" && subject?.kind === "topic"
-}
+const isDenial = ({ finding: { code, subject } }: Symptom): boolean =>
+  findDefinition(code)?.showsDenial === true && subject.kind === "topic"
 
-const isRefused = ({ problem: { cause, owner } }: Symptom): boolean =>
-  owner.shownAs === "partition" && cause?.errorCode === TOPIC_AUTHORIZATION_FAILED
+const isRefused = ({ finding: { cause, code } }: Symptom): boolean =>
+  findDefinition(code)?.blocks === "partition" && cause?.errorCode === TOPIC_AUTHORIZATION_FAILED
 
 /** A stall that names a task has a known cause, such as an open transaction or a truncated log. */
-const isPlainStall = ({ problem: { cause, code } }: Symptom): boolean =>
-  code === "partition-stalled" && cause?.task === undefined
+const isPlainStall = ({ finding }: Symptom): boolean => isTopicStall(finding) && finding.cause?.task === undefined
 
 /** The subject of a DENY for several topics is its pattern. */
 const indexDenials = (denials: ReadonlyArray<Symptom>): (topic: string) => Symptom | undefined => {
@@ -29,23 +25,23 @@ const indexDenials = (denials: ReadonlyArray<Symptom>): (topic: string) => Sympt
 }
 
 /**
- * Gives a denial and the partitions that it stops one trait, so that `diagnose` (causes.ts) makes them one cause.
+ * Gives a denial and the partitions that it stops one link, so that causes.ts makes them one cause.
  * The denial moves in front of those partitions, because its remedy is the one that unblocks them.
- * The partitions lose their other traits, because a shared error code or process would add unrelated topics to the cause.
+ * The partitions lose their other links, because a shared error code or process would add unrelated topics to the cause.
  */
 export const attributeToDenials = (symptoms: ReadonlyArray<Symptom>): ReadonlyArray<Symptom> => {
   const denials = new Map(
-    symptoms.filter(isDenial).map((one) => [one, { ...one, traits: [...one.traits, toDeniedTrait(one)] }])
+    symptoms.filter(isDenial).map((one) => [one, { ...one, links: [...one.links, toDeniedLink(one)] }])
   )
   const findDenial = indexDenials([...denials.values()])
   // A denial is not blamed for a stall that another symptom explains, such as a pause or a partition blocked for another reason.
-  const otherTraits = new Set(symptoms.flatMap((one) => isRefused(one) || isPlainStall(one) ? [] : one.traits))
+  const otherLinks = new Set(symptoms.flatMap((one) => isRefused(one) || isPlainStall(one) ? [] : one.links))
   const mayFollowDenial = (symptom: Symptom): boolean =>
-    isRefused(symptom) || (isPlainStall(symptom) && !symptom.traits.some((trait) => otherTraits.has(trait)))
+    isRefused(symptom) || (isPlainStall(symptom) && !symptom.links.some((link) => otherLinks.has(link)))
   const ordered = symptoms.flatMap((symptom) => {
     const denial = mayFollowDenial(symptom) ? findDenial(nameTopic(symptom)) : undefined
     if (denial === undefined) return [denials.get(symptom) ?? symptom]
-    return [denial, { ...symptom, traits: [toDeniedTrait(denial)] }]
+    return [denial, { ...symptom, links: [toDeniedLink(denial)] }]
   })
   return [...new Set(ordered)]
 }

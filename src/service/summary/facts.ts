@@ -3,27 +3,18 @@ import type { StatusInput } from "../../metrics/status.ts"
 import { pluralize } from "../../util/plural.ts"
 import type { CommandOptions, CommandWords } from "../../flow/findings/commandText.ts"
 import type { LagReading } from "../../flow/status/flowState.ts"
-import { type FlowEnd, isUnreachable, REPLACED_CLUSTER } from "../../flow/status/brokerProblems.ts"
-import type { FlowProblem, ProblemOwner } from "../../flow/status/problems.ts"
+import { type FlowEnd, isUnreachable, makeBrokerOwner, REPLACED_CLUSTER } from "../../flow/status/brokerProblems.ts"
+import type { OpenFinding, ProblemOwner } from "../../flow/status/problems.ts"
+import { findDefinition, type FindingCode } from "../../catalog/catalog.ts"
+import { BLOCKED_TOPICS } from "../../topics/flowTopics.ts"
 
 export type ReportedFlow = Omit<StatusInput["flows"][number], "summary">
-
-export interface SummarizedProblem extends FlowProblem {
-  readonly owner: Pick<ProblemOwner, "name" | "shownAs">
-  readonly sinceMs: number
-  /** The instance id of the process that has reported it, if that is another one. */
-  readonly instance?: string
-  /** How many more problems like it that process has left unnamed. */
-  readonly omitted?: number
-  /** Set if an earlier check found it, at this time in ISO 8601. */
-  readonly foundAt?: string
-}
 
 export interface SummaryFacts {
   readonly flow: ReportedFlow
   readonly wallMs: number
   readonly startedAtMs: number
-  readonly problems: ReadonlyArray<SummarizedProblem>
+  readonly problems: ReadonlyArray<OpenFinding>
   readonly brokerCounts: Readonly<Record<FlowEnd, number>>
   /** Another process of the flow reaches both clusters. */
   readonly isReachedElsewhere: boolean
@@ -37,13 +28,21 @@ export interface SummaryFacts {
   readonly makeCommand: (command: string, options?: CommandOptions) => CommandWords
 }
 
+export const isFrom = ({ name }: ProblemOwner, { owner }: OpenFinding): boolean => owner.name === name
+
+/** Whether the finding is the failover check's report that a topic does not advance. */
+export const isTopicStall = ({ code }: Pick<OpenFinding, "code">): boolean => {
+  const { kind, stallsTopic = false } = findDefinition(code) ?? {}
+  return stallsTopic && kind === "stall"
+}
+
 /** The brokers of a cluster that this process cannot use. */
-export const listUnusable = ({ flow, problems }: SummaryFacts, end: FlowEnd): ReadonlyArray<SummarizedProblem> =>
-  problems.filter(({ owner }) => owner.shownAs === "broker" && owner.name === flow[end])
+export const listUnusable = ({ flow, problems }: SummaryFacts, end: FlowEnd): ReadonlyArray<OpenFinding> =>
+  problems.filter((one) => isFrom(makeBrokerOwner(flow[end]), one))
 
 /** The report that another cluster responds in place of this one. */
-export const findReplacement = ({ problems }: SummaryFacts, end: FlowEnd): SummarizedProblem | undefined =>
-  problems.find(({ cause, owner }) => owner.name === REPLACED_CLUSTER.name && cause?.cluster === end)
+export const findReplacement = ({ problems }: SummaryFacts, end: FlowEnd): OpenFinding | undefined =>
+  problems.find((one) => isFrom(REPLACED_CLUSTER, one) && one.cause?.cluster === end)
 
 /** Whether this process can use no broker of the cluster. */
 export const isCutOff = (facts: SummaryFacts, end: FlowEnd): boolean =>
@@ -78,19 +77,14 @@ export const isIdle = (flow: ReportedFlow): boolean => isRunning(flow) && hasNoT
 
 /** The flow selects topics, but can mirror none of them. */
 export const mirrorsNoTopic = ({ flow, problems }: SummaryFacts): boolean =>
-  isIdle(flow) && problems.some(({ owner }) => owner.shownAs === "stall" && owner.name === "topics")
+  isIdle(flow) && problems.some((one) => isFrom(BLOCKED_TOPICS, one))
 
-export const hasFinding = ({ failover }: ReportedFlow, wanted: string): boolean =>
+export const hasFinding = ({ failover }: ReportedFlow, wanted: FindingCode): boolean =>
   failover?.findings.some(({ code }) => code === wanted) === true
-
-export const STRANDED = "records-past-cut"
 
 /** The findings about promoted topics that have records on the source which were never mirrored. */
 export const listStranded = ({ failover }: ReportedFlow) =>
-  failover?.findings.filter(({ code }) => code === STRANDED) ?? []
-
-export const countWithOmitted = (named: number, problems: ReadonlyArray<SummarizedProblem>): number =>
-  problems.reduce((count, { omitted = 0 }) => count + omitted, named)
+  failover?.findings.filter(({ code }) => code === "records-past-cut") ?? []
 
 export const countOf = (count: number, one: string, several?: string): string =>
   pluralize(count.toLocaleString("en-US"), one, several)

@@ -158,8 +158,8 @@ const listLeftOutAbsences = (facts: SummaryFacts): ReadonlyArray<Absence> => {
   if (current.length === 0) return []
   const found = facts.flow.failover?.findings.filter(makeLeftOutTest(facts)) ?? []
   const checked = new Map(found.map(({ records, subject }) => [subject.name, records ?? 0]))
-  const counts = current.map(({ records, subject }) => Math.max(records ?? 0, checked.get(subject?.name ?? "") ?? 0))
-  const topics = listTopics(current.flatMap(({ subject }) => subject?.name ?? []))
+  const counts = current.map(({ records, subject }) => Math.max(records ?? 0, checked.get(subject.name) ?? 0))
+  const topics = listTopics(current.map(({ subject }) => subject.name))
   return [{ phrase: `at least ${countOf(sum(counts), "record")} of ${topics} that the flow has left out`, details: [] }]
 }
 

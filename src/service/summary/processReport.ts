@@ -1,8 +1,10 @@
-/** Turns what only this process knows into a report of bounded size, and another process's report back into problems. Pure. */
-import { type DatedProblem, nameSubject, needsAttention } from "../../flow/status/problems.ts"
+/** Turns what only this process knows into a report of bounded size, and another process's report back into findings. Pure. */
+import { aboutFlow, makeFinding } from "../../flow/findings/finding.ts"
+import type { DatedFinding } from "../../flow/status/problemLog.ts"
+import { needsAttention, selectBlocking } from "../../flow/status/problems.ts"
 import type { FlowState } from "../../flow/status/flowState.ts"
-import type { NotableGroups, PeerProblem } from "../../flow/status/peers.ts"
-import type { ProcessReport, ReportedCause } from "./reportFormat.ts"
+import type { NotableGroups, PeerFinding } from "../../flow/status/peers.ts"
+import { decodeOrigin, encodeOrigin, type ProcessReport, type ReportedCause } from "./reportFormat.ts"
 
 type ListedGroup = NotableGroups["listed"][number]
 
@@ -37,30 +39,29 @@ const boundGroups = (notable: ReadonlyArray<ListedGroup>): NotableGroups => {
   }
 }
 
-const locate = (state: FlowState, problem: DatedProblem): ReportedCause["named"][number] => {
+const locate = (state: FlowState, problem: DatedFinding): ReportedCause["named"][number] => {
   const { partition, subject } = problem
   return {
-    ...subject && { subject },
+    ...subject.kind !== "flow" && { subject },
     ...partition !== undefined && { partition },
     ...state.isRejection(problem) && { isRejected: true }
   }
 }
 
-const toCause = (state: FlowState, alike: ReadonlyArray<DatedProblem>): ReadonlyArray<ReportedCause> => {
+const toCause = (state: FlowState, alike: ReadonlyArray<DatedFinding>): ReadonlyArray<ReportedCause> => {
   const sorted = alike.toSorted((a, b) => a.sinceMs - b.sinceMs)
   const [first] = sorted
   if (first === undefined) return []
-  const { cause, code, owner: { name, shownAs }, severity, sinceMs } = first
+  const { cause, severity, sinceMs } = first
   return [{
-    owner: { name, shownAs: shownAs === "partition" || shownAs === "stall" ? shownAs : "task" },
-    ...code !== undefined && { code },
-    ...severity && { severity },
+    ...encodeOrigin(first),
+    severity,
     ...cause && { cause },
     sinceMs,
     described: sorted.slice(0, MAX_DESCRIBED).map((one) => ({
       ...locate(state, one),
       message: one.message.slice(0, MAX_MESSAGE_LENGTH),
-      remedies: one.remedies ?? [],
+      remedies: one.remedies,
       ...one.topics && { topics: one.topics.slice(0, MAX_TOPICS) }
     })),
     named: sorted.slice(MAX_DESCRIBED, MAX_NAMED).map((one) => locate(state, one)),
@@ -75,13 +76,18 @@ export const makeReport = (
   wallMs: number
 ): ProcessReport | null => {
   const isAside = state.reach.sidelined.some(({ isSelf }) => isSelf)
-  const problems = isAside ? [] : [...state.blocks, ...state.problems.list("stall"), ...state.problems.list("task")]
-  const findPassingMs = (one: DatedProblem): number =>
+  const own = isAside ? [] : [...state.blocks, ...state.problems.list()]
+  const problems = [
+    ...selectBlocking(own, "partition"),
+    ...selectBlocking(own, "flow"),
+    ...own.filter(({ owner }) => owner.isTask)
+  ]
+  const findPassingMs = (one: DatedFinding): number =>
     one.cause?.cluster === undefined || state.isRejection(one) ? PASSING_MS : PASSING_OUTAGE_MS
   const lasting = problems.filter((one) => needsAttention(one) && wallMs - one.sinceMs >= findPassingMs(one))
   const byCause = Map.groupBy(
     lasting,
-    ({ cause, code, owner }) => [owner.shownAs, owner.name, code, cause?.cluster, cause?.errorCode].join()
+    ({ cause, code, owner }) => [owner.name, code, cause?.cluster, cause?.errorCode].join()
   )
   const causes = [...byCause.values()].slice(0, MAX_CAUSES).flatMap((alike) => toCause(state, alike))
   const leftOut = state.leftOut.list(wallMs).slice(0, MAX_TOPICS)
@@ -94,7 +100,7 @@ export const outlineReport = ({ causes, groups, leftOut }: ProcessReport): strin
   JSON.stringify([
     causes.map(({ cause, code, described, named, owner }) => [
       [owner.name, code, cause?.errorCode],
-      [...described, ...named].map((one) => `${nameSubject({ ...one, message: "" })} ${one.isRejected}`).sort(),
+      [...described, ...named].map((one) => [one.subject?.name, one.partition, one.isRejected].join()).sort(),
       // The command that skips a record has its offset.
       described.map(({ remedies }) => remedies.map(({ command }) => command))
     ]),
@@ -102,8 +108,22 @@ export const outlineReport = ({ causes, groups, leftOut }: ProcessReport): strin
     groups?.listed.map(({ group, ready }) => `${group} ${ready}`).sort()
   ])
 
-export const listReportedProblems = ({ causes }: ProcessReport, instance: string): ReadonlyArray<PeerProblem> =>
-  causes.flatMap(({ described, named, omitted, ...shared }) =>
-    [...described, ...named.map((one) => ({ ...one, message: `the status of instance ${instance} has the details` }))]
-      .map((one, n) => ({ ...shared, ...one, instance, ...n === 0 && omitted > 0 && { omitted } }))
-  )
+export const listReportedProblems = (
+  { causes }: ProcessReport,
+  flow: string,
+  instance: string
+): ReadonlyArray<PeerFinding> =>
+  causes.flatMap(({ described, named, omitted, ...shared }) => {
+    const { code, owner } = decodeOrigin(shared)
+    const general = makeFinding(code, aboutFlow(flow), `the status of instance ${instance} has the details`)
+    return [...described, ...named]
+      .map((one, n) => ({
+        ...general,
+        ...shared,
+        ...one,
+        code,
+        owner,
+        instance,
+        ...n === 0 && omitted > 0 && { omitted }
+      }))
+  })

@@ -1,10 +1,9 @@
 /** Says whether a failover would work now. Pure. */
 import type { AnswerStatus } from "../../metrics/summaryStatus.ts"
 import { formatSpan, listFirst } from "../../util/text.ts"
-import { needsAttention } from "../../flow/status/problems.ts"
+import { needsAttention, type OpenFinding, selectBlocking } from "../../flow/status/problems.ts"
 import {
   countOf,
-  countWithOmitted,
   hasFinding,
   hasNoTopics,
   isIdle,
@@ -17,19 +16,18 @@ import {
   type SummaryFacts
 } from "./facts.ts"
 import { listLeftOut, UNKNOWN_OTHERS } from "./conditions.ts"
-import type { Symptom } from "./symptoms.ts"
 
 const listCodes = (codes: ReadonlyArray<string>): string => listFirst([...new Set(codes)])
 
 /** `promote --force` reports the findings from before the outage, but they do not stop it. */
 const judgeForced = (
   { flow: { failover, target } }: SummaryFacts,
-  open: ReadonlyArray<Symptom>
+  open: ReadonlyArray<OpenFinding>
 ): AnswerStatus => {
   const need = `A forced failover needs only "${target}".`
   if (open.length > 0) {
     const verdict = `only with --force, and despite ${countOf(open.length, "finding")}`
-    const codes = listCodes(open.flatMap(({ problem }) => problem.code ?? []))
+    const codes = listCodes(open.map(({ code }) => code))
     return { severity: "problem", verdict, details: [need, `Open from before the outage: ${codes}.`] }
   }
   return (failover?.topics.length ?? 0) === 0
@@ -43,8 +41,7 @@ const judgeForced = (
 
 /** What keeps records from the target now. The failover check reports that later, or only as a warning. */
 const findHindrance = (facts: SummaryFacts): string | null => {
-  const blocks = facts.problems.filter(({ owner }) => owner.shownAs === "partition")
-  const blocked = countWithOmitted(blocks.length, blocks)
+  const blocked = selectBlocking(facts.problems, "partition").reduce((count, { omitted = 0 }) => count + 1 + omitted, 0)
   if (blocked > 0) return `${countOf(blocked, "partition is", "partitions are")} blocked`
   if (facts.flow.state === "blocked") return "the flow is blocked"
   return listLeftOut(facts).length > 0 ? "records are being left out" : null
@@ -79,8 +76,8 @@ const judgePlanned = (facts: SummaryFacts): AnswerStatus => {
   }
 }
 
-/** `open`: the findings that no outage explains. */
-export const describeProspect = (facts: SummaryFacts, open: ReadonlyArray<Symptom>): AnswerStatus => {
+/** `open`: the findings of the failover check that no outage explains. */
+export const describeProspect = (facts: SummaryFacts, open: ReadonlyArray<OpenFinding>): AnswerStatus => {
   const { flow, isReachedElsewhere } = facts
   if (flow.isFailoverDisabled === true) return { severity: "unknown", verdict: "not planned", details: [] }
   if (mirrorsNoTopic(facts)) return { severity: "problem", verdict: "NOT ready: no topic is mirrored", details: [] }

@@ -3,13 +3,14 @@ import type { ResolvedConfig } from "../../config/types.ts"
 import type { StatusInput } from "../../metrics/status.ts"
 import type { FlowHandle } from "../flowHandle.ts"
 import { makeCommand } from "../../flow/findings/commandText.ts"
-import type { FlowState, LagReading } from "../../flow/status/flowState.ts"
+import { FAILOVER_CHECK, type FlowState, type LagReading } from "../../flow/status/flowState.ts"
+import type { OpenFinding } from "../../flow/status/problems.ts"
 import { describeFlow } from "../../flow/status/statusDocument.ts"
-import { isCutOff, type ReportedFlow, type SummarizedProblem, type SummaryFacts } from "./facts.ts"
+import { isCutOff, type ReportedFlow, type SummaryFacts } from "./facts.ts"
 import { describeWholeFlow, findLeftOut, selectPeerProblems } from "./wholeFlow.ts"
 import { checkSites } from "./sites.ts"
 import { summarizeFlow } from "./summary.ts"
-import { OVERDUE, reportConditions } from "./conditions.ts"
+import { reportConditions } from "./conditions.ts"
 
 type ReportedHandle = Pick<FlowHandle, "flow" | "metrics" | "state">
 
@@ -33,16 +34,12 @@ const bindCommands = ({ flow }: ReportedHandle, config: ReportedService["config"
     makeCommand(command, config.path, { flow: config.flows.length > 1 ? name : null, ...options })
 }
 
-/** The problems that the other fields of /status show too. */
-const listShown = (state: FlowState, { control, failover }: ReportedFlow): ReadonlyArray<SummarizedProblem> => {
-  const failing = new Set(control.filter((one) => one.state === "problem").map(({ task }) => task))
-  const isShown = ({ cause, owner }: SummarizedProblem): boolean => {
-    if (owner.shownAs === "failover") return Boolean(failover)
-    if (owner === OVERDUE) return failing.has(cause?.task ?? "")
-    return owner.shownAs !== "task" || failing.has(owner.name)
-  }
-  const others = state.problems.list("state", "stall", "broker", "failover", "summary", "task")
-  return [...state.blocks, ...others.filter(isShown)]
+/** The findings that the other fields of /status show too. A task's row is not a problem while the task has nothing to do. */
+const listShown = (state: FlowState, { control, failover }: ReportedFlow): ReadonlyArray<OpenFinding> => {
+  const sound = new Set(control.filter((one) => one.state !== "problem").map(({ task }) => task))
+  const isShown = ({ cause, owner }: OpenFinding): boolean =>
+    owner === FAILOVER_CHECK ? Boolean(failover) : !sound.has(owner.isTask === true ? owner.name : cause?.task ?? "")
+  return [...state.blocks, ...state.problems.list().filter(isShown)]
 }
 
 /**
@@ -86,7 +83,7 @@ const addOtherProcesses = (own: SummaryFacts, state: FlowState): SummaryFacts =>
   // After a failover the leader's tasks have nothing to do, and keep the last result that they had in the source's outage.
   const isIdle = state.isUnprotected(wallMs)
   const problems = selectPeerProblems(own.problems, peers)
-    .filter(({ owner }) => !(isIdle && owner.shownAs === "task"))
+    .filter(({ owner }) => !(isIdle && owner.isTask === true))
   const periods = [...leftOut.list(wallMs), ...peers.leftOut]
   return {
     ...own,

@@ -1,5 +1,8 @@
 /** The stored format in which a process tells the flow's other processes what only it knows. */
 import { Schema } from "effect"
+import { CATALOG, isKnownCode } from "../../catalog/catalog.ts"
+import type { Finding } from "../../flow/findings/finding.ts"
+import type { OpenFinding } from "../../flow/status/problems.ts"
 import { Text } from "../../flow/control/fields.ts"
 import { FindingCause, FindingStatus } from "../../metrics/failoverStatus.ts"
 import { GroupStatus } from "../../metrics/status.ts"
@@ -12,7 +15,7 @@ const location = {
   isRejected: Schema.optionalKey(Schema.Boolean)
 }
 
-/** The problems that have one owner, code and cause. */
+/** The findings that have one owner, code and cause. One without a subject is about the flow. */
 const ReportedCause = Schema.Struct({
   owner: Schema.Struct({ name: Text, shownAs: Schema.Literals(["partition", "stall", "task"]) }),
   code: Schema.optionalKey(Text),
@@ -28,6 +31,27 @@ const ReportedCause = Schema.Struct({
   omitted: Schema.Int
 })
 export type ReportedCause = typeof ReportedCause.Type
+
+/**
+ * The stored `shownAs` says what a finding blocks, so that a reader need not know its code. Each value implies a general code. Release
+ * 0.12.0 reads only `shownAs`, and stores no general code. Neither does this one, or that release would count a partition twice that
+ * is blocked in both processes.
+ */
+const GENERAL_CODES = { partition: "partition-blocked", stall: "flow-blocked", task: "task-failed" } as const
+
+export const encodeOrigin = (
+  { code, owner: { name } }: Finding & OpenFinding
+): Pick<ReportedCause, "code" | "owner"> => {
+  const { blocks = "task" } = CATALOG[code]
+  const shownAs = blocks === "flow" ? "stall" : blocks
+  return { owner: { name, shownAs }, ...code !== GENERAL_CODES[shownAs] && { code } }
+}
+
+/** The general code also replaces a code of a later release. */
+export const decodeOrigin = ({ code = "", owner: { name, shownAs } }: Pick<ReportedCause, "code" | "owner">) => ({
+  code: isKnownCode(code) ? code : GENERAL_CODES[shownAs],
+  owner: { name, isTask: shownAs === "task" }
+})
 
 export const ProcessReport = Schema.Struct({
   causes: Schema.Array(ReportedCause),

@@ -1,7 +1,7 @@
 /** What differs for a flow with `failover.enabled: false`: the outage of its site is an ordinary state. */
 import { findCentres, isFailoverDisabled } from "../../config/purpose.ts"
 import type { ResolvedFlow } from "../../config/types.ts"
-import { FLOW_ENDS, isUnreachable, REPLACED_CLUSTER } from "../../flow/status/brokerProblems.ts"
+import { FLOW_ENDS, isUnreachable, listUnusableBrokers, REPLACED_CLUSTER } from "../../flow/status/brokerProblems.ts"
 import type { FlowState } from "../../flow/status/flowState.ts"
 import { describeState } from "../../flow/status/statusDocument.ts"
 import { formatTime } from "../../util/text.ts"
@@ -34,9 +34,8 @@ const listContacts = ({ contacts, source, storedLags, target }: FlowState) => [
 const findOffline = (state: FlowState, sites: ReadonlyArray<string>): SiteStatus["offline"] => {
   if (state.reach.isReachedElsewhere || state.state === "failed") return undefined
   if (state.problems.listOf(REPLACED_CLUSTER).length > 0) return undefined
-  const unusable = state.problems.list("broker")
   const outages = FLOW_ENDS.flatMap((end) => {
-    const problems = unusable.filter(({ owner }) => owner.name === state[end])
+    const problems = listUnusableBrokers(state, end)
     if (!isUnreachable(problems, state.brokerCounts[end])) return []
     return [{ cluster: state[end], since: new Date(Math.min(...problems.map(({ sinceMs }) => sinceMs))).toISOString() }]
   })

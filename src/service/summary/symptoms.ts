@@ -1,256 +1,140 @@
 /**
- * Decides how each of a flow's problems appears in the summary, and what may explain it. It reads no message. Pure.
- *
- * A symptom is a problem with a headline, and with the keys by which causes.ts groups it. `owner.shownAs` is where the problem comes
- * from: the flow's "state", a "stall" of the whole flow, a blocked "partition", the "failover" check, a background "task", or a
- * condition that only the "summary" has, such as a pause.
+ * Selects the findings that a flow's summary shows, and gives each the keys by which causes.ts groups it. The catalog has what a
+ * code means. No code here reads a message. Pure.
  */
 import { findDefinition } from "../../catalog/catalog.ts"
 import { kafkaError } from "../../kafka/wire/protocol/kafkaErrors.ts"
 import type { AdviceStatus } from "../../metrics/failoverStatus.ts"
 import type { CauseStatus } from "../../metrics/summaryStatus.ts"
-import { listFirst } from "../../util/text.ts"
-import { aboutFlow } from "../../flow/findings/finding.ts"
-import { compareSize, type GroupedFinding, makeHeadline } from "../../flow/findings/grouping.ts"
-import { FLOW_ENDS, type FlowEnd, REPLACED_CLUSTER } from "../../flow/status/brokerProblems.ts"
-import { isNote, nameSubject, needsAttention } from "../../flow/status/problems.ts"
-import { toProblemStatus } from "../../flow/status/statusDocument.ts"
+import { aboutFlow, makeFinding, nameSubject } from "../../flow/findings/finding.ts"
+import { compareSize } from "../../flow/findings/grouping.ts"
+import { toAdviceStatus } from "../../flow/findings/remedy.ts"
+import { type FlowEnd, REPLACED_CLUSTER } from "../../flow/status/brokerProblems.ts"
+import { FAILOVER_CHECK, FLOW_STATE } from "../../flow/status/flowState.ts"
+import { isNote, needsAttention, type OpenFinding, selectBlocking } from "../../flow/status/problems.ts"
 import { START } from "../../topics/flowTopics.ts"
-import {
-  BACKLOG,
-  GUARANTEE,
-  LEFT_OUT,
-  makeLeftOutTest,
-  OVERDUE,
-  PAUSE,
-  SIDELINED,
-  UNKNOWN_OTHERS
-} from "./conditions.ts"
-import { countOf, countWithOmitted, type ReportedFlow, type SummarizedProblem, type SummaryFacts } from "./facts.ts"
+import { makeLeftOutTest } from "./conditions.ts"
+import { isFrom, type SummaryFacts } from "./facts.ts"
 
+/** A finding that needs attention. */
 export interface Symptom {
-  readonly problem: SummarizedProblem
-  /** Symptoms of one kind share a headline. */
-  readonly kind: string
-  /** Takes the number of subjects, and the problems of this kind, which begin with this one. */
-  readonly makeHeadline: (count: number, problems: ReadonlyArray<SummarizedProblem>) => string
-  readonly severity: CauseStatus["severity"]
-  /** Null if the headline says it all. */
+  /** Its code gives the headline. */
+  readonly finding: OpenFinding
+  /** What is shown under the headline. Null if the headline says it all. */
   readonly advice: AdviceStatus | null
+  readonly severity: CauseStatus["severity"]
   /** The clusters whose outage can have this symptom. */
   readonly follows: ReadonlyArray<FlowEnd>
-  /** Symptoms of different kinds have the same cause if they share one of these. */
-  readonly traits: ReadonlyArray<string>
+  /** Symptoms of one kind share a headline. */
+  readonly kind: string
+  /** Symptoms of different kinds have the same cause if they have a link in common, such as "error 29" or "task acls". */
+  readonly links: ReadonlyArray<string>
 }
-
-type Presentation = Pick<Symptom, "kind" | "makeHeadline" | "severity"> & Partial<Pick<Symptom, "follows" | "traits">>
-
-const listOutages = (code: string): ReadonlyArray<FlowEnd> => findDefinition(code)?.follows ?? []
 
 /** The errors with which the other brokers respond while one is missing. */
 const OUTAGE_CLASSES: ReadonlySet<string> = new Set(["retriable", "refresh", "coordinator"])
 
-const toStalledTrait = ({ subject }: SummarizedProblem): string => `stalled ${subject?.name}`
-
-/** Ends a headline with the first topics, partitions or groups that its problems name. */
-const addNames = (describe: (count: number) => string): Symptom["makeHeadline"] => (count, problems) => {
-  const names = [...new Set(problems.flatMap((problem) => problem.topics ?? nameSubject(problem) ?? []))]
-  return names.length === 0 ? describe(count) : `${describe(count)} (${listFirst(names, 2)})`
+/** A broker that rejects a request for its own reasons is no symptom of an outage, and neither is a finding of an earlier check. */
+const listFollowed = ({ cause = {}, code, foundAt }: OpenFinding): Symptom["follows"] => {
+  const isRejection = cause.errorCode !== undefined && !OUTAGE_CLASSES.has(kafkaError(cause.errorCode).class)
+  const follows = isRejection || foundAt !== undefined ? [] : findDefinition(code)?.follows ?? []
+  return follows.filter((end) => end === (cause.cluster ?? end))
 }
 
-const presentState = ({ state }: ReportedFlow): Presentation => ({
-  kind: "state",
-  makeHeadline: () => `the flow ${state === "failed" || state === "stopped" ? "has" : "is"} ${state}`,
-  severity: state === "starting" || state === "stopping" ? "warning" : "problem",
-  follows: state === "failed" ? [] : FLOW_ENDS,
-  traits: state === "retrying" ? ["lag-unknown", "control-topic-unusable"] : []
-})
-
-export const toFinding = (
-  { name }: ReportedFlow,
-  { cause, code = "", message, records = null, remedies = [], subject = aboutFlow(name) }: SummarizedProblem
-): GroupedFinding => ({ ...cause && { cause }, code, message, records, remedies, subject })
-
-const presentFinding = (flow: ReportedFlow, problem: SummarizedProblem): Presentation => {
-  const { foundAt, severity } = problem
-  const finding = toFinding(flow, problem)
-  const { code, subject } = finding
-  const follows = listOutages(code)
-  return {
-    kind: `finding ${code} ${subject.kind}`,
-    makeHeadline: (_count, [, ...others]) =>
-      makeHeadline([finding, ...others.map((one) => toFinding(flow, one))], flow),
-    severity: severity === "problem" ? "problem" : "warning",
-    // A finding that an earlier check has left precedes the outage.
-    follows: foundAt === undefined ? follows : [],
-    traits: code === "partition-stalled" ? [toStalledTrait(problem)] : follows.length === 1 ? [code] : []
-  }
+const identifyKind = ({ cause, code, owner, subject }: OpenFinding): string => {
+  const { groupedBy } = findDefinition(code) ?? {}
+  if (groupedBy === "reporter") return `${code} ${cause?.task ?? owner.name}`
+  return groupedBy === "error" ? `${code} ${cause?.cluster} ${cause?.errorCode}` : `${code} ${subject.kind}`
 }
 
-const presentTask = (task: string): Presentation => ({
-  kind: `task ${task}`,
-  makeHeadline: addNames(() => `the task "${task}" has a problem`),
-  severity: "warning",
-  follows: FLOW_ENDS,
-  traits: [`task ${task}`]
-})
-
-/** A task's name means little to an operator, so a finding of the catalog keeps its own headline. */
-const presentTaskProblem = (flow: ReportedFlow, problem: SummarizedProblem): Presentation => {
-  const ofTask = presentTask(problem.owner.name)
-  if (findDefinition(problem.code ?? "") === undefined) return ofTask
-  const ofFinding = presentFinding(flow, problem)
-  return { ...ofTask, kind: ofFinding.kind, makeHeadline: ofFinding.makeHeadline }
-}
-
-const presentCondition = ({ guarantee }: ReportedFlow, problem: SummarizedProblem): Presentation => {
-  const { cause, message, owner: { name } } = problem
-  const warn = (
-    describe: Symptom["makeHeadline"]
-  ) => ({ kind: name, makeHeadline: describe, severity: "warning" } as const)
-  switch (name) {
-    case OVERDUE.name:
-      return presentTask(cause?.task ?? name)
-    case PAUSE.name:
-      return {
-        ...warn(addNames((n) => `${countOf(n, "topic is", "topics are")} paused`)),
-        traits: [toStalledTrait(problem)]
-      }
-    case LEFT_OUT.name:
-      return { ...warn(addNames(() => "records are being left out")), severity: "problem" }
-    case BACKLOG.name:
-      return { ...warn(addNames(() => "the flow is more than a minute behind")), follows: FLOW_ENDS }
-    case GUARANTEE.name:
-      return warn(() => `the flow runs ${guarantee.effective} instead of ${guarantee.wanted}`)
-    case SIDELINED.name:
-      return warn((n) => n === 1 ? `instance ${cause?.process} has stepped aside` : `${n} processes have stepped aside`)
-    case UNKNOWN_OTHERS.name:
-      return {
-        ...warn(() => "the state of the flow's other processes is unknown"),
-        follows: ["target"],
-        traits: ["control-topic-unusable"]
-      }
-    default:
-      return warn(() => message)
-  }
-}
-
-const present = (flow: ReportedFlow, problem: SummarizedProblem): Presentation => {
-  const { cause, instance, owner: { name, shownAs } } = problem
-  const blockage = { severity: "problem", follows: FLOW_ENDS } as const
-  switch (shownAs) {
-    case "state":
-      return presentState(flow)
-    case "stall":
-      return {
-        ...blockage,
-        kind: `stall ${name}`,
-        makeHeadline: addNames(() =>
-          `the flow is blocked in ${instance === undefined ? "this process" : `instance ${instance}`}`
-        ),
-        traits: [`task ${name}`, ...problem.partition === undefined ? [] : [toStalledTrait(problem)]]
-      }
-    case "partition":
-      return {
-        ...blockage,
-        kind: `partition ${cause?.cluster} ${cause?.errorCode}`,
-        makeHeadline: (named, problems) =>
-          addNames((count) => `${countOf(count, "partition is", "partitions are")} blocked`)(
-            countWithOmitted(named, problems),
-            problems
-          ),
-        traits: [toStalledTrait(problem)]
-      }
-    case "failover":
-      return presentFinding(flow, problem)
-    case "task":
-      return presentTaskProblem(flow, problem)
-    default:
-      return presentCondition(flow, problem)
-  }
-}
-
-/** A broker that rejects a request for its own reasons is no symptom of an outage. */
-const narrowFollows = ({ cause = {} }: SummarizedProblem, follows: Symptom["follows"]): Symptom["follows"] => {
-  if (cause.errorCode !== undefined && !OUTAGE_CLASSES.has(kafkaError(cause.errorCode).class)) return []
-  return cause.cluster === undefined ? follows : follows.filter((end) => end === cause.cluster)
-}
-
-const listCauseTraits = (problem: SummarizedProblem): ReadonlyArray<string> => {
-  const { cause: { errorCode, process, task } = {}, code } = problem
+const listLinks = (finding: OpenFinding): ReadonlyArray<string> => {
+  const { cause: { errorCode, process, task } = {}, code, owner, subject } = finding
+  const { blocks, explains = [], follows = [], stallsTopic } = findDefinition(code) ?? {}
   return [
     ...process === undefined ? [] : [`process ${process}`],
     ...task === undefined ? [] : [`task ${task}`],
     ...errorCode === undefined ? [] : [`error ${errorCode}`],
     // A guard's finding is in its task and in the failover check.
-    ...code === undefined || listOutages(code).length > 0 ? [] : [`${code} ${nameSubject(problem)}`]
+    ...follows.length === 0 ? [`${code} ${nameSubject(finding)}`] : [],
+    // The link of a finding that another one `explains` is its code.
+    ...follows.length === 1 ? [code] : [],
+    ...explains,
+    ...owner.isTask === true || blocks === "flow" ? [`task ${owner.name}`] : [],
+    ...stallsTopic && subject.kind === "topic" ? [`stalled ${subject.name}`] : []
   ]
 }
 
-const toSymptom = (flow: ReportedFlow, problem: SummarizedProblem): Symptom => {
-  const { follows = [], traits = [], ...presentation } = present(flow, problem)
-  const advice = toProblemStatus(problem)
-  const where = problem.instance === undefined ? "" : ` in instance ${problem.instance}`
-  const prefix = problem.owner.shownAs === "partition" ? `${nameSubject(problem)}${where}: ` : ""
+/** A flow that is not running has its state as the headline, whatever the code of the reason. */
+const toStateFinding = ({ flow: { name, state } }: SummaryFacts, reason: OpenFinding): OpenFinding => ({
+  ...reason,
+  code: state === "failed" ? "flow-failed" : "flow-not-running",
+  severity: state === "starting" || state === "stopping" ? "risk" : "problem",
+  subject: aboutFlow(name)
+})
+
+const toSymptom = (facts: SummaryFacts, reported: OpenFinding): Symptom => {
+  const finding = isFrom(FLOW_STATE, reported) ? toStateFinding(facts, reported) : reported
+  const { code, instance, message, owner, severity } = finding
+  const where = instance === undefined ? "" : ` in instance ${instance}`
+  const prefix = findDefinition(code)?.blocks === "partition" ? `${nameSubject(finding)}${where}: ` : ""
   return {
-    ...presentation,
-    problem,
-    advice: advice.message === "" ? null : { ...advice, message: prefix + advice.message },
-    follows: narrowFollows(problem, follows),
-    traits: [...listCauseTraits(problem), ...traits]
+    finding,
+    advice: message === "" ? null : toAdviceStatus({ ...reported, message: prefix + message }),
+    // If a task's finding stops records or a failover, another finding reports that.
+    severity: severity === "problem" && owner.isTask !== true ? "problem" : "warning",
+    follows: listFollowed(finding),
+    kind: identifyKind(finding),
+    links: [...new Set([reported, finding].flatMap(listLinks))]
   }
 }
 
 /** A start or a stop that takes longer than this needs attention, even if the flow reports no obstacle. */
 const USUAL_TRANSITION_MS = 60_000
 
-const isInTransition = ({ flow: { since, state }, wallMs }: SummaryFacts): boolean =>
-  (state === "starting" || state === "stopping") && wallMs - Date.parse(since) < USUAL_TRANSITION_MS
-
-/** A flow that is not running has one reason. That of a blocked flow only repeats its stalls and its blocked partitions. */
-const listStoppages = (facts: SummaryFacts): ReadonlyArray<SummarizedProblem> => {
-  const { flow, problems } = facts
-  const select = (wanted: string) => problems.filter(({ owner }) => owner.shownAs === wanted)
-  const parts = [...select("stall"), ...select("partition")]
-  if (flow.state === "running" || (flow.state === "blocked" && parts.length > 0)) return parts
-  const elsewhere = parts.filter(({ instance }) => instance !== undefined)
-  const stalls = select("stall").filter(({ instance }) => instance === undefined)
-  const hasObstacle = [...stalls, ...select("state")].some(({ owner }) => owner.name !== START.name)
-  if (!hasObstacle && isInTransition(facts)) return elsewhere
+/** A flow that is not running has one reason, which replaces whatever blocks it in this process. */
+const applyState = ({ flow, problems, wallMs }: SummaryFacts): ReadonlyArray<OpenFinding> => {
+  const blocking = problems.filter(({ code }) => findDefinition(code)?.blocks !== undefined)
+  const { others = [], reasons = [] } = Object.groupBy(
+    problems,
+    (one) => isFrom(FLOW_STATE, one) ? "reasons" : "others"
+  )
+  if (flow.state === "running" || (flow.state === "blocked" && blocking.length > 0)) return others
+  const replaced = new Set(blocking.filter(({ instance }) => instance === undefined))
+  const kept = others.filter((one) => !replaced.has(one))
+  const waits = selectBlocking([...replaced], "flow")
+  const sinceMs = Date.parse(flow.since)
+  const isInTransition = ["starting", "stopping"].includes(flow.state) && wallMs - sinceMs < USUAL_TRANSITION_MS
+  if (isInTransition && [...waits, ...reasons].every((one) => isFrom(START, one))) return kept
   // A starting flow shows what it is waiting for.
-  const [reason = { message: "" }] = [...flow.state === "starting" ? stalls : [], ...select("state")]
-  return [{ ...reason, owner: { name: "state", shownAs: "state" }, sinceMs: Date.parse(flow.since) }, ...elsewhere]
+  const reason = (flow.state === "starting" ? waits[0] : undefined) ?? reasons[0] ??
+    makeFinding("flow-not-running", aboutFlow(flow.name), "")
+  return [{ ...reason, owner: FLOW_STATE, sinceMs }, ...kept]
 }
 
-/** A replaced cluster is an outage, and no symptom (causes.ts). */
-const LISTED_ELSEWHERE = new Set([SIDELINED.name, LEFT_OUT.name, PAUSE.name, REPLACED_CLUSTER.name])
+/** At equal precedence, the failover check comes first, because it knows the consequences and has the remedies. Tasks come last. */
+const compareOrder = (a: OpenFinding, b: OpenFinding): number => {
+  const rank = (one: OpenFinding) => findDefinition(isFrom(FLOW_STATE, one) ? "flow-failed" : one.code)?.precedence ?? 0
+  const rankOwner = (one: OpenFinding) => isFrom(FAILOVER_CHECK, one) ? 0 : one.owner.isTask === true ? 2 : 1
+  return rank(b) - rank(a) || rankOwner(a) - rankOwner(b)
+}
 
-/** Each problem that is more than a note. It comes before those that it may explain. */
-const listOpenProblems = (facts: SummaryFacts): ReadonlyArray<SummarizedProblem> => {
-  const select = (shownAs: string, name?: string) =>
-    facts.problems.filter((one) => one.owner.shownAs === shownAs && (name ?? one.owner.name) === one.owner.name)
+/** Leaves out the notes, and the findings that make up an outage (outages.ts). Each comes before those that it may explain. */
+const listOpen = (facts: SummaryFacts): ReadonlyArray<OpenFinding> => {
+  const identify = ({ code, subject }: Pick<OpenFinding, "code" | "subject">) => `${code} ${subject.name}`
   // The failover check has made these notes, because the file accepts them or another finding explains them.
-  const noted = new Set(
-    facts.flow.failover?.findings.filter(isNote).map(({ code, subject }) => `${code} ${subject.name}`)
-  )
-  return [
-    ...select("summary", SIDELINED.name),
-    ...listStoppages(facts),
-    ...select("summary", LEFT_OUT.name),
-    ...select("summary", PAUSE.name),
-    ...select("failover"),
-    ...select("summary").filter(({ owner }) => !LISTED_ELSEWHERE.has(owner.name)),
-    ...select("task").filter(({ code, subject }) => !noted.has(`${code} ${subject?.name}`))
-  ].filter((problem) => !isNote(problem))
+  const noted = new Set(facts.flow.failover?.findings.filter(isNote).map(identify))
+  return applyState(facts)
+    .filter((one) => !isNote(one) && !(one.owner.isTask === true && noted.has(identify(one))))
+    .filter((one) => findDefinition(one.code)?.isOutage !== true && !isFrom(REPLACED_CLUSTER, one))
+    .sort(compareOrder)
 }
 
 export const listSymptoms = (facts: SummaryFacts): ReadonlyArray<Symptom> =>
-  listOpenProblems(facts).filter(needsAttention).map((problem) => toSymptom(facts.flow, problem))
+  listOpen(facts).filter(needsAttention).map((finding) => toSymptom(facts, finding))
 
-/** The open problems that need no attention, the largest first. A guard's finding is in its task and in the failover check. */
+/** The findings that need no attention, the largest first. A guard's finding is in its task and in the failover check. */
 export const listWarnings = (facts: SummaryFacts): ReadonlyArray<AdviceStatus> => {
   const isCurrent = makeLeftOutTest(facts)
-  const warnings = listOpenProblems(facts).filter((problem) => !needsAttention(problem) && !isCurrent(problem))
-    .toSorted(compareSize)
-  return [...new Map(warnings.map((one) => [one.message, toProblemStatus({ ...one, remedies: [] })])).values()]
+  const warnings = listOpen(facts).filter((one) => !needsAttention(one) && !isCurrent(one)).sort(compareSize)
+  return [...new Map(warnings.map((one) => [one.message, toAdviceStatus({ ...one, remedies: [] })])).values()]
 }

@@ -1,27 +1,27 @@
 /** Adds what the other processes have reported to this process's status of a flow, and marks what it cannot know. Pure. */
+import { findDefinition } from "../../catalog/catalog.ts"
 import { type LeftOutTopic, QUIET_MINUTES } from "../../flow/status/leftOut.ts"
-import { type FlowPeers, hasPeers, type PeerProblem } from "../../flow/status/peers.ts"
-import { nameSubject } from "../../flow/status/problems.ts"
-import { describeBlock, describeBlockage, toProblemStatus } from "../../flow/status/statusDocument.ts"
+import { type FlowPeers, hasPeers, type PeerFinding } from "../../flow/status/peers.ts"
+import { type OpenFinding, selectBlocking } from "../../flow/status/problems.ts"
+import { describeBlock, describeBlockage } from "../../flow/status/statusDocument.ts"
 import { GROUPS_TASK } from "../../flow/status/taskAges.ts"
-import { aboutTopic } from "../../flow/findings/finding.ts"
-import { inOrder } from "../../flow/findings/remedy.ts"
+import { aboutTopic, makeFinding, nameSubject } from "../../flow/findings/finding.ts"
+import { inOrder, toAdviceStatus } from "../../flow/findings/remedy.ts"
 import { partitionNameOf } from "../../kafka/wire/partitionName.ts"
 import { sum } from "../../util/sum.ts"
 import { LEFT_OUT } from "./conditions.ts"
-import { countOf, isRunning, type ReportedFlow, type SummarizedProblem, type SummaryFacts } from "./facts.ts"
+import { countOf, isRunning, type ReportedFlow, type SummaryFacts } from "./facts.ts"
 
 type Task = ReportedFlow["control"][number]
 type Group = ReportedFlow["groups"][number]
 
-const identify = (problem: SummarizedProblem): string =>
-  `${problem.owner.shownAs} ${problem.owner.name} ${problem.code} ${nameSubject(problem)}`
+const identify = (problem: OpenFinding): string => `${problem.owner.name} ${problem.code} ${nameSubject(problem)}`
 
 /** Several processes often have the same problem. It is taken from the first, and this process is the very first. */
 export const selectPeerProblems = (
-  own: ReadonlyArray<SummarizedProblem>,
+  own: ReadonlyArray<OpenFinding>,
   { problems }: FlowPeers
-): ReadonlyArray<PeerProblem> => {
+): ReadonlyArray<PeerFinding> => {
   const known = new Set(own.map(identify))
   return [...Map.groupBy(problems.filter((one) => !known.has(identify(one))), identify).values()]
     .flatMap((same) => same.filter(({ instance }) => instance === same[0]?.instance))
@@ -32,7 +32,7 @@ export const findLeftOut = (
   all: ReadonlyArray<LeftOutTopic>,
   target: string,
   makeCommand: SummaryFacts["makeCommand"]
-): ReadonlyArray<SummarizedProblem> =>
+): ReadonlyArray<OpenFinding> =>
   [...Map.groupBy(all, ({ topic }) => topic)].map(([topic, periods]) => {
     const records = sum(periods.map((one) => one.records))
     const isDeadLettered = periods.some((one) => one.isDeadLettered)
@@ -50,12 +50,11 @@ export const findLeftOut = (
         text: `To list the records that "${target}" lacks`,
         command: makeCommand("verify", { topics: topic.replaceAll(".", "[.]") })
       }
+    const message = `${countOf(records, "record")} of ${topic} could not be mirrored, and were ${fate}`
     return {
-      owner: LEFT_OUT,
-      subject: aboutTopic(topic),
-      message: `${countOf(records, "record")} of ${topic} could not be mirrored, and were ${fate}`,
+      ...makeFinding("records-failing", aboutTopic(topic), message, { remedies: inOrder(fix, recover) }),
       records,
-      remedies: inOrder(fix, recover),
+      owner: LEFT_OUT,
       sinceMs: Math.min(...periods.map(({ sinceMs }) => sinceMs))
     }
   }).sort((a, b) => b.records - a.records)
@@ -63,13 +62,13 @@ export const findLeftOut = (
 export interface WholeFlowFacts {
   readonly peers: FlowPeers
   /** Those that this process does not have itself. */
-  readonly problems: ReadonlyArray<PeerProblem>
+  readonly problems: ReadonlyArray<PeerFinding>
   /** This process can use no broker of the target. */
   readonly isCutOff: boolean
 }
 
-const addBlockage = (flow: ReportedFlow, problems: ReadonlyArray<PeerProblem>): ReportedFlow => {
-  const { partition: blocks = [], stall: stalls = [] } = Object.groupBy(problems, ({ owner }) => owner.shownAs)
+const addBlockage = (flow: ReportedFlow, problems: ReadonlyArray<PeerFinding>): ReportedFlow => {
+  const [blocks, stalls] = [selectBlocking(problems, "partition"), selectBlocking(problems, "flow")]
   if (flow.state !== "running" || stalls.length + blocks.length === 0) return flow
   const sinceMs = [...stalls, ...blocks].reduce((earliest, one) => Math.min(earliest, one.sinceMs), Infinity)
   return {
@@ -84,9 +83,7 @@ const addBlockage = (flow: ReportedFlow, problems: ReadonlyArray<PeerProblem>): 
 }
 
 const listPartitions = (flow: ReportedFlow, { isCutOff, problems }: WholeFlowFacts): ReportedFlow["partitions"] => {
-  const blocks = new Map(
-    problems.filter(({ owner }) => owner.shownAs === "partition").map((one) => [nameSubject(one), one])
-  )
+  const blocks = new Map(selectBlocking(problems, "partition").map((one) => [nameSubject(one), one]))
   const isUnknown = isCutOff || !isRunning(flow)
   const hasUnnamed = blocks.values().some(({ omitted }) => omitted !== undefined)
   if (blocks.size === 0 && !isUnknown) return flow.partitions
@@ -103,10 +100,10 @@ const UNATTENDED = "this process does not run the task, and knows of no other pr
 const listTasks = (own: ReadonlyArray<Task>, { isCutOff, peers, problems }: WholeFlowFacts): ReadonlyArray<Task> => {
   const tasks = new Map(own.map((one): [string, Task] => {
     const isUnknown = one.state === "elsewhere" && (isCutOff || !hasPeers(peers))
-    const reasonDetails = [{ message: UNATTENDED, remedyLines: [] }]
+    const reasonDetails = [{ code: "processes-unknown", message: UNATTENDED, remedyLines: [] }]
     return [one.task, isUnknown ? { ...one, state: "problem", isUnknown, reasonDetails } : one]
   }))
-  const reported = problems.filter(({ owner }) => owner.shownAs === "task")
+  const reported = problems.filter(({ owner }) => owner.isTask === true)
   for (const [task, ofTask] of Map.groupBy(reported, ({ owner }) => owner.name)) {
     const known = own.find((one) => one.task === task)
     tasks.set(task, {
@@ -114,7 +111,7 @@ const listTasks = (own: ReadonlyArray<Task>, { isCutOff, peers, problems }: Whol
       ...known,
       task,
       state: "problem",
-      reasonDetails: [...ofTask.map(toProblemStatus), ...known?.reasonDetails ?? []]
+      reasonDetails: [...ofTask.map(toAdviceStatus), ...known?.reasonDetails ?? []]
     })
   }
   return [...tasks.values()]
@@ -124,7 +121,7 @@ const listTasks = (own: ReadonlyArray<Task>, { isCutOff, peers, problems }: Whol
 const isSyncWorking = ({ failover }: ReportedFlow): boolean =>
   typeof failover?.groupsSyncedAt === "string" &&
   !failover.findings.some(({ cause, code, subject }) =>
-    code === "leader-missing" || code === "control-topic-unusable" ||
+    findDefinition(code)?.stopsSync === true ||
     (subject.kind === "flow" && cause?.task === GROUPS_TASK)
   )
 

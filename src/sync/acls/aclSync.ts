@@ -22,9 +22,7 @@ import { listBlocks } from "./writeBlocks.ts"
 import type { WithCommands } from "../../flow/commands/follower.ts"
 import type { ControlRecords } from "../../flow/control/recordKind.ts"
 import { toClusterAddress } from "../../flow/findings/adminCommand.ts"
-import { type Advice } from "../../flow/findings/finding.ts"
-import type { TaskMessage } from "../../flow/control/tasks.ts"
-import { formatProblem } from "../../flow/status/problems.ts"
+import { aboutFlow, describeFinding, type Finding, makeFinding, makeFindings } from "../../flow/findings/finding.ts"
 import { listUnanswered, mayArrive } from "../../flow/control/unansweredRequests.ts"
 
 export interface AclSyncOptions extends AclContext {
@@ -33,27 +31,27 @@ export interface AclSyncOptions extends AclContext {
   readonly onChange: (message: string) => void
 }
 
-const adviseOnKept = ({ config, flow }: AclContext, { copies }: AclPlan): ReadonlyArray<Advice> =>
+const adviseOnKept = ({ config, flow }: AclContext, { copies }: AclPlan): ReadonlyArray<Finding> =>
   copies.kept.map(({ acl, topic }) => {
     const reason = `the clients of ${topic} on "${flow.target}" may need it`
     const commands = makeAclCommands(toClusterAddress(config, flow.target), "remove", [acl])
-    return {
-      message: `${describeAcl(acl)} is kept although the source no longer has it, because ${reason}`,
-      remedies: commands.map((command) => ({ text: "To revoke it there too", command }))
-    }
+    const message = `${describeAcl(acl)} is kept although the source no longer has it, because ${reason}`
+    const remedies = commands.map((command) => ({ text: "To revoke it there too", command }))
+    return makeFinding("task-note", aboutFlow(flow.name), message, { remedies })
   })
 
-const listNotes = (
-  { copies, unblockable, unprotected }: AclPlan,
-  kept: ReadonlyArray<Advice>
-): ReadonlyArray<TaskMessage> => [
-  ...unprotected.length === 0 ? [] : [describeUnprotected(unprotected)],
-  ...copies.notes,
-  ...kept,
-  ...Map.groupBy(unblockable, ({ reason }) => reason).entries().map(([reason, same]) =>
+const listNotes = (context: AclContext, plan: AclPlan): ReadonlyArray<Finding> => {
+  const { copies, unblockable, unprotected } = plan
+  const unblocked = Map.groupBy(unblockable, ({ reason }) => reason).entries().map(([reason, same]) =>
     `writes to ${listTopics(same.map(({ topic }) => topic))} are not blocked on the target: ${reason}`
   )
-]
+  const messages = [
+    ...unprotected.length === 0 ? [] : [describeUnprotected(unprotected)],
+    ...copies.notes,
+    ...unblocked
+  ]
+  return [...makeFindings("task-note", aboutFlow(context.flow.name), messages), ...adviseOnKept(context, plan)]
+}
 
 /** Keeps the first five problems, because if the principal lacks one permission, every ACL fails with the same error. */
 const limitProblems = (problems: ReadonlyArray<string>): ReadonlyArray<string> =>
@@ -85,7 +83,7 @@ export const previewAclSync = Effect.fnUntraced(function*(context: AclContext) {
   if (acls === null) return null
   const plan = planAcls({ ...context, ...acls, records: yield* context.controlLog.read })
   const cluster = context.flow.target
-  const notes = listNotes(plan, adviseOnKept(context, plan)).map(formatProblem)
+  const notes = listNotes(context, plan).map(describeFinding)
   return [...toChanges(cluster, plan.steps), ...toNotes(cluster, notes)]
 })
 
@@ -93,10 +91,9 @@ const NO_CHANGES = { changed: 0, done: [], problems: [], notes: [], isPartial: f
 
 const applyPlan = Effect.fnUntraced(function*(options: AclSyncOptions, plan: AclPlan, keepsRecords: boolean) {
   const { clusters, controlLog, flow, onChange } = options
-  const kept = adviseOnKept(options, plan)
-  const notes = listNotes(plan, kept)
+  const notes = listNotes(options, plan)
   if (flow.control.aclsDryRun) {
-    const steps = describeSteps("dry run", plan.steps).map((message) => ({ message, hasOwnLine: true }))
+    const steps = makeFindings("acl-dry-run", aboutFlow(flow.name), describeSteps("dry run", plan.steps))
     return { ...NO_CHANGES, notes: [...notes, ...steps] }
   }
   const { done, problems } = yield* applySteps(

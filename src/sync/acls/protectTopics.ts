@@ -3,7 +3,7 @@
  * protectionPlan.ts: before a topic gets its first record, at the flow's start, and periodically.
  */
 import { Effect, Result } from "effect"
-import type { Advice } from "../../flow/findings/finding.ts"
+import { aboutFlow, type Finding, makeFinding } from "../../flow/findings/finding.ts"
 import { planProtectionAcl } from "../../flow/state/acls.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
 import { listTargetNames } from "../../mirror/transforms/routed.ts"
@@ -132,7 +132,7 @@ export const protectFoundTopics = Effect.fnUntraced(function*(
 
 export interface ProtectionReport {
   /** What stays open or closed, with the remedy. */
-  readonly problems: ReadonlyArray<string | Advice>
+  readonly problems: ReadonlyArray<Finding>
   /** Why the dead-letter topic, which does not exist yet, must not be created. */
   readonly deadLetterVeto: string | null
 }
@@ -170,12 +170,16 @@ export const protectOwnTopics = Effect.fnUntraced(function*(
       ? `topic ${name} ${explainExposure(protection, name, why)}`
       : `the ACLs of ${name} on "${connected.flow.target}" could not be changed: ${why}`
   const isNew = ([{ kind, topic }]: readonly [ProtectionChange, string]) => kind === "close" && topic.state === "new"
+  const report = (message: string, remedies: Finding["remedies"] = []) =>
+    makeFinding("protection-incomplete", aboutFlow(connected.flow.name), message, { remedies })
   const veto = [...failures].find((failure) => isNew(failure) && failure[0].topic.role === "dead-letter")
   return {
     problems: [
-      ...describeRemarks(protection, ["exposed", "assumed", "too wide"]),
+      ...describeRemarks(protection, ["exposed", "assumed", "too wide"]).map(({ message, remedies }) =>
+        report(message, remedies)
+      ),
       // The topic refresh reports a new copy.
-      ...[...failures].filter((failure) => !isNew(failure)).slice(0, MAX_PROBLEMS).map(describe)
+      ...[...failures].filter((failure) => !isNew(failure)).slice(0, MAX_PROBLEMS).map((one) => report(describe(one)))
     ],
     deadLetterVeto: veto === undefined ? null : describe(veto)
   }

@@ -37,8 +37,7 @@ import type { MergedTargets } from "../../topics/mergedTargets.ts"
 import type { MirroredTopic } from "../../topics/selectTopics.ts"
 import { raiseToFloor } from "../../topics/retentionFloor.ts"
 import { CLEANUP_POLICY, TOPIC_LIMITS } from "../../topics/topicLimits.ts"
-import { aboutTopic } from "../../flow/findings/finding.ts"
-import type { FlowProblem } from "../../flow/status/problems.ts"
+import { aboutTopic, type Finding, makeFinding } from "../../flow/findings/finding.ts"
 
 export interface ConfigPlanOptions {
   readonly source: Cluster
@@ -160,11 +159,11 @@ export const HOLD_REASONS: Readonly<Record<HeldChange["cause"], string>> = {
 }
 
 /** They have the code and the subject of the failover check's findings, so that the summary shows each once. */
-export const describeHeldChanges = ({ held, topic }: ConfigPlan, sourceTopic = topic): ReadonlyArray<FlowProblem> =>
-  held.map(({ cause, from, name, to }) => ({
-    code: cause === "deletes records" ? "config-deletes-records" : "config-conflict",
-    subject: aboutTopic(sourceTopic),
-    id: name,
-    message: `topic ${topic}: ${name} is not changed from ${from ?? "(unset)"} to ${to ?? "the default"}, because ` +
+export const describeHeldChanges = ({ held, topic }: ConfigPlan, sourceTopic = topic): ReadonlyArray<Finding> =>
+  held.map(({ cause, from, name, to }) => {
+    const code = cause === "deletes records" ? "config-deletes-records" : "config-conflict"
+    const message =
+      `topic ${topic}: ${name} is not changed from ${from ?? "(unset)"} to ${to ?? "the default"}, because ` +
       `${HOLD_REASONS[cause]}. Give it the same value on both clusters`
-  }))
+    return makeFinding(code, aboutTopic(sourceTopic), message, { id: name })
+  })

@@ -11,7 +11,6 @@ import type { Cluster } from "../../kafka/wire/cluster.ts"
 import { UNKNOWN_TOPIC_OR_PARTITION } from "../../kafka/wire/protocol/errorCodes.ts"
 import type { WithCommands } from "../../flow/commands/follower.ts"
 import type { ControlRecord, ControlRecords } from "../../flow/control/recordKind.ts"
-import type { TaskReport } from "../../flow/control/tasks.ts"
 import { advanceBaseline, type ConfigHistory, planSyncedConfigs } from "../../topics/configBaseline.ts"
 import { type ConfigChange, describeConfigChange } from "../../topics/configs.ts"
 import type { Permission } from "../../topics/permission.ts"
@@ -145,7 +144,7 @@ const sendTracked = <E>({ store, targetAdmin }: ConfigSyncOptions<E>, plans: Rea
 const applyPlans = Effect.fnUntraced(function*<E>(
   options: ConfigSyncOptions<E>,
   all: ReadonlyArray<ConfigPlan>
-): Effect.fn.Return<TaskReport, WireError | E> {
+) {
   const { histories, onChange, store } = options
   yield* storeDestructive(options, all)
   const { deleted, rejections } = yield* sendTracked(options, all)
@@ -160,8 +159,7 @@ const applyPlans = Effect.fnUntraced(function*<E>(
   }
   const sources = new Map(options.topics().map(({ source, target }) => [target, source]))
   const held = plans.flatMap((plan) => describeHeldChanges(plan, sources.get(plan.topic)))
-  const problems = [...new Set(rejections.values()), ...held]
-  return { changed: messages.length, problems, notes: [] }
+  return { changed: messages.length, problems: [...new Set(rejections.values())], held }
 })
 
 /** Kafka addresses configs by name, so the id is read after the configs, and only for the topics that differ. */

@@ -1,7 +1,6 @@
 /** Raises the limits of a dead-letter topic that the flow has created, when its source topics need that (topics/deadLetterTopic.ts). */
 import { Effect } from "effect"
 import type { ControlRecords } from "../../flow/control/recordKind.ts"
-import type { TaskReport } from "../../flow/control/tasks.ts"
 import { alterTopicConfigs } from "../../kafka/admin/alterConfigs.ts"
 import { describeTopicConfigs, valuesOf } from "../../kafka/admin/describeConfigs.ts"
 import { findTopic } from "../../kafka/admin/internalTopic.ts"
@@ -10,8 +9,6 @@ import { type ConfigChange, describeConfigChange } from "../../topics/configs.ts
 import { indexOwnership } from "../../flow/state/ownership.ts"
 import { planDeadLetterLimits } from "../../topics/deadLetterTopic.ts"
 import type { ConfigSyncOptions } from "./configSync.ts"
-
-const NO_CHANGES: TaskReport = { changed: 0, problems: [], notes: [] }
 
 type DeadLetterOptions = Pick<ConfigSyncOptions, "rules" | "source" | "targetAdmin" | "topics">
 
@@ -33,17 +30,17 @@ export const syncDeadLetterRetention = Effect.fnUntraced(function*(
   options: DeadLetterOptions & Pick<ConfigSyncOptions, "onChange">,
   records: ControlRecords,
   name: string | undefined
-): Effect.fn.Return<TaskReport, WireError> {
+) {
   const { onChange, targetAdmin } = options
   const changes = name === undefined ? [] : yield* planDeadLetterRetention(options, records, name)
-  if (name === undefined || changes.length === 0) return NO_CHANGES
+  if (name === undefined || changes.length === 0) return { changed: 0, problems: [] }
   const error = (yield* alterTopicConfigs(targetAdmin, [{ topic: name, changes }])).get(name)
   if (error !== undefined) {
     const problem =
       `the dead-letter topic ${name} keeps records for a shorter time than a source topic: ${error.message}. ` +
       "Raise its retention, or list retention.ms and retention.bytes in topic.settings.pinned"
-    return { ...NO_CHANGES, problems: [problem] }
+    return { changed: 0, problems: [problem] }
   }
   for (const change of changes) onChange(describeConfigChange(name, change))
-  return { ...NO_CHANGES, changed: changes.length }
+  return { changed: changes.length, problems: [] }
 })

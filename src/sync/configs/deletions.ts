@@ -31,7 +31,7 @@ import type { Naming } from "../../topics/naming.ts"
 import { listStoredRoutes } from "../../flow/state/routes.ts"
 import { type ControlLog, controlTopicName } from "../../flow/control/controlLog.ts"
 import type { ControlRecords } from "../../flow/control/recordKind.ts"
-import type { TaskReport } from "../../flow/control/tasks.ts"
+import { makeTaskReport, type TaskReport } from "../../flow/control/tasks.ts"
 import type { MirroredTopic } from "../../topics/selectTopics.ts"
 import { CONSUMER_OFFSETS } from "../../kafka/admin/clusterIdentity.ts"
 import { listWriters, type OtherFlows, readOtherFlows } from "../../topics/otherFlows.ts"
@@ -231,7 +231,7 @@ const deleteTargets = Effect.fnUntraced(function*(options: DeleteSyncOptions, go
       )
     )
   }
-  return { changed: deleted.size, problems, notes }
+  return makeTaskReport(options.flow, deleted.size, problems, notes)
 })
 
 /** The stored topics of this cluster that the file still selects, but that the last topic refresh has not found. */
@@ -259,14 +259,14 @@ const examineDeleted = Effect.fnUntraced(function*(
   records: ControlRecords,
   topics: DeletedTopics["topics"]
 ): Effect.fn.Return<Result.Result<DeletedTopics, TaskReport>, WireError> {
-  if (topics.size === 0) return Result.fail({ changed: 0, problems: [], notes: [] })
-  if (yield* storage.mayBeRebuilt) return Result.fail({ changed: 0, problems: [SOURCE_REBUILT], notes: [] })
+  if (topics.size === 0) return Result.fail(makeTaskReport(options.flow, 0))
+  if (yield* storage.mayBeRebuilt) return Result.fail(makeTaskReport(options.flow, 0, [SOURCE_REBUILT]))
   const sinceMs = (yield* Clock.currentTimeMillis) - ACCIDENT_MS
   // After a truncation, every copy is kept. That decision must not wait for the checks below, which could outlast ACCIDENT_MS.
   const mayDelete = findTruncatedSince(records, sinceMs) === undefined
   const others = mayDelete ? options.topics() : []
   const intact = yield* options.selectIntact(others)
-  if (intact.length < others.length) return Result.fail({ changed: 0, problems: [], notes: [SOURCE_UNCHECKED] })
+  if (intact.length < others.length) return Result.fail(makeTaskReport(options.flow, 0, [], [SOURCE_UNCHECKED]))
   const outputs = yield* findTargets(options, records, topics)
   const accidents = yield* findAccidents(
     options.targetAdmin,
@@ -280,7 +280,7 @@ const examineDeleted = Effect.fnUntraced(function*(
     const why = `${unread.join(", ")} cannot be read, and may show that another flow mirrors to the same topics`
     const problem =
       `topic deletes are not synced: ${why}. If that flow was removed permanently, delete its control topic`
-    return Result.fail({ changed: 0, problems: [problem], notes: [] })
+    return Result.fail(makeTaskReport(options.flow, 0, [problem]))
   }
   return Result.succeed({ ...outputs, accidents, topics, records, otherFlows })
 })

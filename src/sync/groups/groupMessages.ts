@@ -7,8 +7,15 @@ import { makeCommand } from "../../flow/findings/commandText.ts"
 import type { TaskReport } from "../../flow/control/tasks.ts"
 import { IN_FLIGHT } from "../../offsets/bounds.ts"
 import { type GroupOffset, isHeldByUnmirrored } from "./groupOffset.ts"
-import { aboutGroup, aboutTopic, findCause } from "../../flow/findings/finding.ts"
-import type { FlowProblem } from "../../flow/status/problems.ts"
+import {
+  aboutFlow,
+  aboutGroup,
+  aboutTopic,
+  findCause,
+  type Finding,
+  makeFinding,
+  makeFindings
+} from "../../flow/findings/finding.ts"
 
 const STATE_TEXT: Readonly<Record<string, string>> = {
   active: "is left unchanged on the target",
@@ -16,6 +23,9 @@ const STATE_TEXT: Readonly<Record<string, string>> = {
   unbegun: "has no translated offset yet",
   failed: "cannot be synced to the target"
 }
+
+const PROBLEM_STATES = new Set(["failed", "unmapped"])
+const INFO_STATES = new Set(["active", "unbegun"])
 
 /** The check of an intact log may take this long after an election, or under a quota. */
 const SLOW_CHECK_MS = 30_000
@@ -31,20 +41,19 @@ export const describeGroupStates = (
   rows: ReadonlyArray<GroupOffset>,
   states: ReadonlySet<string>,
   intervalMs = 0
-): ReadonlyArray<FlowProblem> => {
+): ReadonlyArray<Finding> => {
   const describe = ({ reason, state }: GroupOffset): string => `${STATE_TEXT[state] ?? state}: ${reason ?? ""}`
   const found = Map.groupBy(rows.filter((row) => states.has(row.state)), (row) => `group ${row.group} ${describe(row)}`)
   return [...found].flatMap(([message, [first, ...others]]) => {
     if (first === undefined) return []
     const where = others.length === 0 ? partitionToReport(first) : `${others.length + 1} partitions`
-    return [{
-      subject: aboutGroup(first.group),
+    const code = PROBLEM_STATES.has(first.state) ? "task-failed" : "task-note"
+    return makeFinding(code, aboutGroup(first.group), first.topic === "" ? message : `${message} (${where})`, {
       id: describe(first),
-      message: first.topic === "" ? message : `${message} (${where})`,
       // A group that reads a new topic, or records that are on their way, has no translated offset for a pass or two.
       ...(first.isTargetMissing === true || first.reason === IN_FLIGHT) && { graceMs: 3 * intervalMs },
       ...first.isLogUnchecked === true && { graceMs: 3 * intervalMs + SLOW_CHECK_MS }
-    }]
+    })
   })
 }
 
@@ -59,22 +68,16 @@ const describeHeldGroups = (
   file: string,
   flow: ResolvedFlow,
   rows: ReadonlyArray<GroupOffset>
-): ReadonlyArray<FlowProblem> =>
+): ReadonlyArray<Finding> =>
   [...Map.groupBy(rows.filter(({ isHeld, state }) => isHeld === true && state !== "active"), ({ topic }) => topic)]
-    .map(([topic, held]) => ({
-      subject: aboutTopic(topic),
-      message:
-        `groups are not moved past the records that were produced to ${topic} on "${flow.target}", which they have not read: ${
-          listFirst([...new Set(held.map(({ group }) => group))])
-        }. After a failover they would read the later records again`,
-      remedies: [{
-        text: `To move them past those produced on "${flow.target}" instead`,
-        command: makeCommand("resume", file, { flow: flow.name, topic, "pass-over": true })
-      }]
-    }))
-
-const PROBLEM_STATES = new Set(["failed", "unmapped"])
-const INFO_STATES = new Set(["active", "unbegun"])
+    .map(([topic, held]) => {
+      const groups = listFirst([...new Set(held.map(({ group }) => group))])
+      const message =
+        `groups are not moved past the records that were produced to ${topic} on "${flow.target}", which they have not read: ${groups}. After a failover they would read the later records again`
+      const command = makeCommand("resume", file, { flow: flow.name, topic, "pass-over": true })
+      const remedies = [{ text: `To move them past those produced on "${flow.target}" instead`, command }]
+      return makeFinding("task-failed", aboutTopic(topic), message, { remedies })
+    })
 
 const listGroups = (
   rows: ReadonlyArray<GroupOffset>,
@@ -88,26 +91,28 @@ export const reportGroups = (
   all: ReadonlyArray<GroupOffset>,
   unreachable: GroupListing["unreachable"]
 ): TaskReport => {
-  const unlisted = [...unreachable].map(([broker, error]) => ({
-    message: `the groups that broker ${broker} of "${flow.source}" coordinates are not synced: ${error.message}`,
-    cause: { ...findCause(error), cluster: "source" }
-  }))
+  const unlisted = [...unreachable].map(([broker, error]) => {
+    const message = `the groups that broker ${broker} of "${flow.source}" coordinates are not synced: ${error.message}`
+    return makeFinding("task-failed", aboutFlow(flow.name), message, {
+      cause: { ...findCause(error), cluster: "source" }
+    })
+  })
   const rows = all.filter(({ closed }) => closed !== true)
   const translate = (group: string, rewind: boolean) =>
     makeCommand("offsets translate", file, { flow: flow.name, group, commit: true, rewind })
-  const ahead = listGroups(rows, ({ state }) => state === "ahead").map((group) => ({
-    subject: aboutGroup(group),
-    message:
-      `group ${group} has later offsets on "${flow.target}" than on "${flow.source}", and would skip records after a failover`,
-    remedies: [{ text: "Unless its application has moved there, to rewind it", command: translate(group, true) }]
-  }))
-  const unmirrored = listGroups(rows, isHeldByUnmirrored)
-    .map((group) => ({
-      code: "unread-before-start",
-      subject: aboutGroup(group),
-      message: `group ${group} is not moved past records that only "${flow.target}" has, and that it may not have read`,
-      remedies: [{ text: "To let it skip them", command: translate(group, false) }]
-    }))
+  // The failover check reports this as a problem.
+  const ahead = listGroups(rows, ({ state }) => state === "ahead").map((group) => {
+    const message =
+      `group ${group} has later offsets on "${flow.target}" than on "${flow.source}", and would skip records after a failover`
+    const remedies = [{ text: "Unless its application has moved there, to rewind it", command: translate(group, true) }]
+    return makeFinding("group-ahead", aboutGroup(group), message, { severity: "note", remedies })
+  })
+  const unmirrored = listGroups(rows, isHeldByUnmirrored).map((group) => {
+    const message =
+      `group ${group} is not moved past records that only "${flow.target}" has, and that it may not have read`
+    const remedies = [{ text: "To let it skip them", command: translate(group, false) }]
+    return makeFinding("unread-before-start", aboutGroup(group), message, { remedies })
+  })
   const held = [...describeHeldGroups(file, flow, rows), ...unmirrored]
   return {
     isPartial: unreachable.size > 0,
@@ -120,7 +125,11 @@ export const reportGroups = (
     notes: [
       ...describeGroupStates(rows, INFO_STATES),
       ...ahead,
-      ...describeDeniedGroups(flow.source, all.filter(({ closed }) => closed))
+      ...makeFindings(
+        "task-note",
+        aboutFlow(flow.name),
+        describeDeniedGroups(flow.source, all.filter(({ closed }) => closed))
+      )
     ]
   }
 }

@@ -17,7 +17,7 @@ import type { WireError } from "../../kafka/wire/errors.ts"
 import { partitionNameOf, type TopicPartition } from "../../kafka/wire/partitionName.ts"
 import { findSourceStart, toSourcePartition } from "../../offsets/snapshot.ts"
 import { controlTopicName } from "../../flow/control/controlLog.ts"
-import type { ControlTask } from "../../flow/control/tasks.ts"
+import { type ControlTask, makeTaskReport } from "../../flow/control/tasks.ts"
 import { mayMirrorTopic, mayWriteTo, writesRenamedCopy } from "../../topics/topology.ts"
 import { commitGroup } from "./groupCommit.ts"
 import { GROUP_CONCURRENCY } from "./groupPositions.ts"
@@ -235,7 +235,7 @@ export const makeOriginTasks = (
       Map.groupBy(inUse, toKeptPrefix),
       (flows) => keepOffsets(config, opened, ...flows)
     )
-    return { changed: 0, problems: problems.flat(), notes: [] }
+    return makeTaskReport(flow.name, 0, problems.flat())
   }).pipe(skipAvoidedBrokers)
   return [{
     name: ORIGIN_TASK,

@@ -5,7 +5,7 @@ import { readEmittedConfigs } from "../../topics/emittedTopics.ts"
 import type { Cluster } from "../../kafka/wire/cluster.ts"
 import type { GroupOffset } from "../groups/groupOffset.ts"
 import { checkpointRecord, heartbeatRecord, type EmittedRecord, type OffsetSync, offsetSyncRecord } from "./formats.ts"
-import { type ControlTask, reportFailure, type TaskReport } from "../../flow/control/tasks.ts"
+import { type ControlTask, makeTaskReport, reportFailure, type TaskReport } from "../../flow/control/tasks.ts"
 import { HEARTBEATS, checkpointsTopic, offsetSyncsTopic } from "../../topics/naming.ts"
 import { partitionIndexes, type TopicPartition } from "../../kafka/wire/partitionName.ts"
 import type { ResolvedFlow } from "../../config/types.ts"
@@ -34,6 +34,7 @@ export interface EmitterOptions {
   readonly topic: string
   /** -1: the cluster's default. */
   readonly replicas: number
+  readonly flow: string
 }
 
 export type Emit = (records: ReadonlyArray<EmittedRecord>) => Effect.Effect<TaskReport, WireError>
@@ -41,11 +42,10 @@ export type Emit = (records: ReadonlyArray<EmittedRecord>) => Effect.Effect<Task
 const PRODUCE_TIMEOUT_MS = 30_000
 const BATCH_RECORDS = 1_000
 
-const report = (changed: number, problems: ReadonlyArray<string> = []): TaskReport => ({ changed, problems, notes: [] })
-
 /** `always`: also produce records that have not changed, as heartbeats need. */
 export const makeEmitter = (options: EmitterOptions, always = false): Emit => {
   const { admin, producer, replicas, topic } = options
+  const report = (changed: number, problems?: ReadonlyArray<string>) => makeTaskReport(options.flow, changed, problems)
   const sent = new Map<string, string>()
   let topicId: string | undefined
   return Effect.fnUntraced(function*(records) {
@@ -138,7 +138,7 @@ export interface OffsetTranslation {
   readonly rows: () => ReadonlyArray<GroupOffset>
 }
 
-type Clients = Pick<EmitterOptions, "cluster" | "admin" | "producer">
+type Clients = Pick<EmitterOptions, "cluster" | "admin" | "flow" | "producer">
 
 const mergeReports = (reports: ReadonlyArray<TaskReport>): TaskReport => ({
   changed: reports.reduce((sum, { changed }) => sum + changed, 0),
@@ -157,7 +157,9 @@ const makeHeartbeatTask = ({ flow }: EmitterFlow, target: Clients, source: Clien
   const pass = Effect.gen(function*() {
     const now = yield* Clock.currentTimeMillis
     // An unreachable cluster must not prevent the other cluster's heartbeat.
-    const beats = directions.map(({ emit, from, to }) => reportFailure(emit([heartbeatRecord(from, to, now)])))
+    const beats = directions.map(({ emit, from, to }) =>
+      reportFailure(flow.name, emit([heartbeatRecord(from, to, now)]))
+    )
     return mergeReports(yield* Effect.all(beats, { concurrency: 2 }))
   })
   return { name: "heartbeats", intervalMs, pass }
@@ -204,7 +206,12 @@ export const mm2Tasks = Effect.fnUntraced(function*(
   const settings = flow.offsets
   const purpose = `mm2-${flow.name}`
   const connect = (cluster: Cluster, admin: Cluster) =>
-    Effect.map(makeProducer({ cluster, purpose }), (producer): Clients => ({ cluster, admin, producer }))
+    Effect.map(makeProducer({ cluster, purpose }), (producer): Clients => ({
+      cluster,
+      admin,
+      flow: flow.name,
+      producer
+    }))
   const target = yield* connect(clusters.target, clusters.targetAdmin)
   // Nothing is produced to the source unless a setting asks for it.
   const source = yield* connect(clusters.source, clusters.source)

@@ -17,6 +17,7 @@ import { makeTranslator } from "./translator.ts"
 import { OnePart, Text } from "../../flow/control/fields.ts"
 import { defineKind, withTopic } from "../../flow/control/recordKind.ts"
 import { ABANDON_AFTER_MS } from "../../flow/patience.ts"
+import { aboutFlow, makeFindings } from "../../flow/findings/finding.ts"
 
 /** [source topic]: why the leader could not copy its schemas with `preserve-ids`. No process writes the topic meanwhile. */
 export const SchemaFailureRecord = defineKind("schema-failure", OnePart, Text, withTopic("source topic", 0))
@@ -109,7 +110,10 @@ export const startFlowSchemas = Effect.fnUntraced(function*(
       const changed = copied
       copied = 0
       if (changed > 0) yield* Effect.logInfo(`copied ${pluralize(changed, "schema version")} to "${flow.target}"`)
-      const problems = limitMessages([...describeFailures(result), ...result.warnings])
+      const problems = [
+        ...makeFindings("schemas-unusable", aboutFlow(flow.name), limitMessages(describeFailures(result))),
+        ...makeFindings("schema-not-copied", aboutFlow(flow.name), limitMessages(result.warnings))
+      ]
       return { changed, problems, notes: [], isPartial: result.failures.length > 0 }
     })
   }

@@ -43,7 +43,7 @@ const startProcess = Effect.fnUntraced(function*(id: "a" | "b", records = new Ma
     listOthers: () => world.others,
     mayHaveUnlisted: () => world.mayHaveUnlisted
   } as unknown as ProcessReportParts)
-  const summarize = () => summarizeFlow({ ...WELL, problems: state.problems.list("summary") })
+  const summarize = () => summarizeFlow({ ...WELL, problems: state.problems.list() })
   return { controlLog, readAtMs, records, state, summarize, world }
 })
 

@@ -10,6 +10,7 @@ import { parseProducerSettings } from "../../../src/txn/producer/producerSetting
 import { produce } from "../../../src/kafka/wire/messages/produce.ts"
 import { rec, storedBatch } from "../mirror/batches.ts"
 import { describeStateAt } from "../flow/status/flowStates.ts"
+import { makeBlockage } from "../../kit/flowFindings.ts"
 
 const QUOTA_MS = 100_000
 
@@ -33,7 +34,7 @@ describe("a target quota that throttles for longer than the request timeout", ()
       const { make } = atLeastOnce({
         cluster,
         settings: yield* parseProducerSettings({}),
-        onStall: ({ reason }) => state.problems.report({ name: "target", shownAs: "stall" }, [{ message: reason }])
+        onStall: ({ reason }) => state.problems.report({ name: "target" }, [makeBlockage(reason)])
       })
       const binding = yield* make({ name: "lane", member: () => null, beforeUnfencedWrite: Effect.void })
       const transaction = observeWrites(yield* binding.begin, {

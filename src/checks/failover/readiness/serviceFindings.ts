@@ -15,6 +15,7 @@ import {
   type Finding,
   IF_INTENDED,
   makeFinding,
+  nameSubject,
   type Remedy
 } from "../../../flow/findings/finding.ts"
 import type { GroupSyncState } from "../../../metrics/flowMetrics.ts"
@@ -32,7 +33,7 @@ import { identifyFinding, type ReadinessVerdict } from "./readinessVerdict.ts"
 import { LAG_POLL } from "../../../progress/lag/lagWatch.ts"
 import { BLOCKED_TOPICS, TOPIC_REFRESH } from "../../../topics/flowTopics.ts"
 import { isHeartbeatTopic } from "../../../topics/naming.ts"
-import { nameSubject, NOT_LOGGED, type ProblemOwner } from "../../../flow/status/problems.ts"
+import { NOT_LOGGED, type ProblemOwner } from "../../../flow/status/problems.ts"
 import type { VerdictFinding } from "../../../flow/state/storedVerdict.ts"
 
 /** A process that has members in the flow's group. */
@@ -55,11 +56,7 @@ export interface ServiceView {
 }
 
 /** A control topic that this process cannot use. The finding control-topic-unusable logs it. */
-export const CONTROL_TOPIC: ProblemOwner = {
-  name: "control-topic",
-  shownAs: "task",
-  chooseLevel: NOT_LOGGED
-}
+export const CONTROL_TOPIC: ProblemOwner = { name: "control-topic", isTask: true, chooseLevel: NOT_LOGGED }
 
 export const STALLED_PARTITION_MS = 60_000
 
@@ -89,7 +86,7 @@ const findUnknownLag = (state: FlowState, wallMs: number): ReadonlyArray<Finding
 }
 
 const findOpenTransactions = ({ problems, topicStates }: FlowState): ReadonlyArray<Finding> =>
-  [...Map.groupBy(problems.listOf(OPEN_TRANSACTIONS), ({ subject }) => subject?.name ?? "")]
+  [...Map.groupBy(problems.listOf(OPEN_TRANSACTIONS), ({ subject }) => subject.name)]
     .filter(([topic]) => topicStates.get(topic) !== "promoted")
     .map(([topic, open]) =>
       makeFinding("partition-stalled", aboutTopic(topic), listFirst(open.map(({ message }) => message), 2, "; "), {
@@ -99,7 +96,7 @@ const findOpenTransactions = ({ problems, topicStates }: FlowState): ReadonlyArr
     )
 
 const findTruncations = ({ problems }: FlowState): ReadonlyArray<Finding> =>
-  [...Map.groupBy(problems.listOf(TRUNCATIONS), ({ subject }) => subject?.name ?? "")].map(([topic, own]) =>
+  [...Map.groupBy(problems.listOf(TRUNCATIONS), ({ subject }) => subject.name)].map(([topic, own]) =>
     makeFinding("partition-stalled", aboutTopic(topic), listFirst(own.map(({ message }) => message), 2, "; "), {
       remedies: own[0]?.remedies ?? [],
       // The task marks this stall as explained, so the summary does not blame it on a DENY for the topic.
@@ -109,7 +106,7 @@ const findTruncations = ({ problems }: FlowState): ReadonlyArray<Finding> =>
 
 /** The transactions that were open when the source stopped responding, unless `findOpenTransactions` has them. */
 const findLastOpen = (state: FlowState, wallMs: number): ReadonlyArray<Finding> => {
-  const reported = new Set(state.problems.listOf(OPEN_TRANSACTIONS).map(({ subject }) => subject?.name))
+  const reported = new Set(state.problems.listOf(OPEN_TRANSACTIONS).map(({ subject }) => subject.name))
   const open = state.listStale(wallMs).flatMap((at) => state.heldTransactions.get(partitionNameOf(at)) ?? [])
   return [...Map.groupBy(open, ({ partition }) => topicIn(partition))]
     .filter(([topic]) => !reported.has(topic) && state.topicStates.get(topic) !== "promoted")

@@ -7,12 +7,13 @@ import { PatternTimeout } from "../../../../src/util/boundedRegex.ts"
 import { Signal } from "../../../../src/util/signal.ts"
 import { Unavailable } from "../../../../src/flow/errors.ts"
 import { findTask, makeFlowState, watchFlowState } from "../status/flowStates.ts"
+import { makeFailure } from "../../../kit/flowFindings.ts"
 
 describe("a control task that another process takes over", () => {
   it.effect("no longer reports problems in this process", () =>
     Effect.gen(function*() {
       const { counts, state } = yield* watchFlowState
-      const pass = Effect.succeed({ changed: 0, problems: ["no right"], notes: [] })
+      const pass = Effect.succeed({ changed: 0, problems: [makeFailure("no right")], notes: [] })
       const running = yield* Effect.forkChild(
         runTasks([{ name: "acls", intervalMs: 60_000, pass }], {
           state,

@@ -1,9 +1,9 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { makeFetchErrorReporter } from "../../../../src/mirror/laneReporter.ts"
-import { BACKLOG } from "../../../../src/service/summary/conditions.ts"
 import { describeStateAt, watchFlowState } from "./flowStates.ts"
 import { TestClock } from "effect/testing"
+import { makeBlockage } from "../../../kit/flowFindings.ts"
 
 const bench = Effect.gen(function*() {
   const { lines, state } = yield* watchFlowState
@@ -51,7 +51,9 @@ describe("a partition that cannot be fetched", () => {
       const listBacklogsAfter = (topic: string, partition: number) => {
         Object.assign(state.partition(topic, partition, topic), { lag: 700, lagSeconds: 90, polledAtMs: 90_000 })
         describeStateAt(state, 90_000)
-        return state.problems.listOf(BACKLOG).map(({ message }) => message.split("mostly in ")[1])
+        return state.problems.list().filter(({ code }) => code === "flow-lagging").map(({ message }) =>
+          message.split("mostly in ")[1]
+        )
       }
       trouble("orders", 0, "no right")
       assert.isEmpty(listBacklogsAfter("orders", 0))
@@ -92,7 +94,7 @@ describe("a partition that cannot be fetched", () => {
     Effect.gen(function*() {
       const { state, trouble } = yield* bench
       trouble("orders", 0, "no right")
-      state.problems.report({ name: "target", shownAs: "stall" }, [{ message: "takes nothing" }])
+      state.problems.report({ name: "target" }, [makeBlockage("takes nothing")])
       state.beginRun()
       assert.deepStrictEqual(describeStateAt(state, 0), { state: "running", reason: null })
     }))

@@ -1,6 +1,7 @@
 import { Effect } from "effect"
 import { FlowState } from "../../../../src/flow/status/flowState.ts"
-import { formatProblem, isNote } from "../../../../src/flow/status/problems.ts"
+import { describeFinding } from "../../../../src/flow/findings/finding.ts"
+import { isNote } from "../../../../src/flow/status/problems.ts"
 import { describeState } from "../../../../src/flow/status/statusDocument.ts"
 import { reportConditions } from "../../../../src/service/summary/conditions.ts"
 
@@ -35,7 +36,7 @@ export const findTask = (state: FlowState, name: string) => {
   const task = state.problems.listTasks().find((one) => one.name === name)
   return task && {
     state: task.isElsewhere ? "elsewhere" : task.problems.every(isNote) ? "ok" : "problem",
-    reasons: task.problems.map(formatProblem)
+    reasons: task.problems.map(describeFinding)
   }
 }
 

@@ -5,6 +5,7 @@ import { TestClock } from "effect/testing"
 import { Unavailable } from "../../../../src/flow/errors.ts"
 import { type PeriodicCheck, runCheck } from "../../../../src/flow/status/periodicCheck.ts"
 import { Signal } from "../../../../src/util/signal.ts"
+import { makeFailure } from "../../../kit/flowFindings.ts"
 import { findTask, watchFlowState } from "./flowStates.ts"
 
 /** Runs a check that fails while `isDown` holds for the time, and otherwise does what `options.check` does. */
@@ -40,7 +41,7 @@ it.effect("a failure that lasts for a minute is shown until the check succeeds",
 
 it.effect("a failed check does not clear what the check before it has found", () =>
   Effect.gen(function*() {
-    const check = Effect.succeed([{ message: "the topic is open" }])
+    const check = Effect.succeed([makeFailure("the topic is open")])
     const { fiber, listReasons } = yield* start((atMs) => atMs > 0, { check })
     yield* TestClock.adjust("310 seconds")
     assert.deepStrictEqual(listReasons(), ["the topic is open"])

@@ -6,8 +6,9 @@ import { aboutGroup, makeFinding } from "../../../../src/flow/findings/finding.t
 import type { ProblemOwner } from "../../../../src/flow/status/problems.ts"
 import { describeState } from "../../../../src/flow/status/statusDocument.ts"
 import { findTask, watchFlowState } from "./flowStates.ts"
+import { makeBlockage, makeFailure, makeStateReason } from "../../../kit/flowFindings.ts"
 
-const TASK: ProblemOwner = { name: "groups", shownAs: "task" }
+const TASK: ProblemOwner = { name: "groups", isTask: true }
 
 const stallGroups = (count: number, message = "is late") =>
   Array.from(
@@ -34,10 +35,10 @@ describe("the store of problems", () => {
   it.effect("logs a second cause while the first one lasts, and many causes that start together in one line", () =>
     Effect.gen(function*() {
       const { lines, state } = yield* watchFlowState
-      const denied = { message: "denied", cause: { errorCode: 30 } }
-      const untyped = Array.from({ length: 400 }, (_, n) => ({ message: `failure ${n}` }))
+      const denied = makeFailure("denied", { cause: { errorCode: 30 } })
+      const untyped = Array.from({ length: 400 }, (_, n) => makeFailure(`failure ${n}`))
       state.problems.report(TASK, [denied])
-      state.problems.report(TASK, [denied, { message: "too large", cause: { errorCode: 28 } }])
+      state.problems.report(TASK, [denied, makeFailure("too large", { cause: { errorCode: 28 } })])
       state.problems.report(TASK, [denied, ...untyped])
       assert.deepStrictEqual(lines, [
         "warn denied",
@@ -49,14 +50,19 @@ describe("the store of problems", () => {
   it.effect("logs a list that the operator has asked for in full", () =>
     Effect.gen(function*() {
       const { lines, state } = yield* watchFlowState
-      state.problems.report(TASK, Array.from({ length: 30 }, (_, n) => ({ message: `step ${n}`, hasOwnLine: true })))
+      state.problems.report(
+        TASK,
+        Array.from({ length: 30 }, (_, n) => makeFailure(`step ${n}`, { code: "acl-dry-run" }))
+      )
       assert.lengthOf(lines, 30)
     }))
 
   it.effect("does not log an outage again because the next attempt has failed at another broker", () =>
     Effect.gen(function*() {
       const { lines, state } = yield* watchFlowState
-      for (const broker of ["a:1", "b:1", "c:1"]) state.problems.report(TASK, [{ message: broker, cause: { broker } }])
+      for (const broker of ["a:1", "b:1", "c:1"]) {
+        state.problems.report(TASK, [makeFailure(broker, { cause: { broker } })])
+      }
       assert.deepStrictEqual(lines, ["warn a:1"])
     }))
 
@@ -66,7 +72,7 @@ describe("the store of problems", () => {
       const onsets: Array<number | undefined> = []
       for (const messages of [["a"], ["b"], [], ["b"]]) {
         yield* TestClock.adjust("1 second")
-        state.problems.report(TASK, messages.map((message) => ({ message })))
+        state.problems.report(TASK, messages.map((message) => makeFailure(message)))
         onsets.push(state.problems.listOf(TASK)[0]?.sinceMs)
       }
       assert.deepStrictEqual(onsets, [1_000, 1_000, undefined, 4_000])
@@ -75,7 +81,7 @@ describe("the store of problems", () => {
   it.effect("shows, counts and logs a problem only after its grace period, also without a further report", () =>
     Effect.gen(function*() {
       const { counts, lines, state } = yield* watchFlowState
-      state.problems.report({ ...TASK, graceMs: 60_000 }, [{ message: "broken" }])
+      state.problems.report({ ...TASK, graceMs: 60_000 }, [makeFailure("broken")])
       yield* TestClock.adjust("59 seconds")
       assert.deepStrictEqual([findTask(state, "groups"), counts, lines], [undefined, [], []])
       yield* TestClock.adjust("2 seconds")
@@ -85,7 +91,7 @@ describe("the store of problems", () => {
   it.effect("does not claim that the problems of an owner that has stopped checking have ended", () =>
     Effect.gen(function*() {
       const { counts, lines, state } = yield* watchFlowState
-      state.problems.report(TASK, [{ message: "broken" }])
+      state.problems.report(TASK, [makeFailure("broken")])
       state.problems.withdraw(TASK)
       assert.deepStrictEqual([counts, lines], [[1, 0], ["warn broken"]])
     }))
@@ -93,8 +99,11 @@ describe("the store of problems", () => {
   it.effect("counts what blocks a flow, but neither a note nor a warning about what the file has chosen", () =>
     Effect.gen(function*() {
       const { counts, state } = yield* watchFlowState
-      state.problems.report({ name: "replay", shownAs: "stall" }, [{ message: "waiting" }])
-      state.problems.report(TASK, [{ code: "order-not-kept", message: "a" }, { severity: "note", message: "b" }])
+      state.problems.report({ name: "replay" }, [makeBlockage("waiting")])
+      state.problems.report(TASK, [
+        makeFailure("a", { code: "order-not-kept" }),
+        makeFailure("b", { severity: "note" })
+      ])
       assert.deepStrictEqual(counts, [1, 0])
     }))
 
@@ -115,9 +124,9 @@ describe("the store of problems", () => {
   it.effect("shows what a restarted flow waits for, with the remedy, until the wait ends", () =>
     Effect.gen(function*() {
       const { state } = yield* watchFlowState
-      const replay: ProblemOwner = { name: "replay", shownAs: "stall" }
-      state.setState("starting", "restarting", 0)
-      state.problems.report(replay, [{ message: "waiting", remedies: [{ text: "To stop", command: ["cancel"] }] }])
+      const replay: ProblemOwner = { name: "replay" }
+      state.setState("starting", makeStateReason("restarting"), 0)
+      state.problems.report(replay, [makeBlockage("waiting", { remedies: [{ text: "To stop", command: ["cancel"] }] })])
       assert.deepStrictEqual(describeState(state), { state: "starting", reason: "waiting. To stop, run cancel" })
       state.problems.report(replay, [])
       assert.deepStrictEqual(describeState(state), { state: "starting", reason: "restarting" })

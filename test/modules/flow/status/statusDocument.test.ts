@@ -3,6 +3,7 @@ import { Effect } from "effect"
 import { makeFlowMetrics } from "../../../../src/metrics/flowMetrics.ts"
 import { makeFlowState } from "./flowStates.ts"
 import { describeFlow } from "../../../../src/flow/status/statusDocument.ts"
+import { makeBlockage } from "../../../kit/flowFindings.ts"
 
 const makeFlow = Effect.gen(function*() {
   const state = makeFlowState()
@@ -33,7 +34,7 @@ describe("/status", () => {
       state.setState("running", null, 0)
       Object.assign(state.partition("orders", 0, "orders"), { lag: 0, lagSeconds: 0, polledAtMs: 0 })
       assert.strictEqual(statusAt(5_000).secondsAtRisk, 0)
-      state.problems.report({ name: "refresh", shownAs: "stall" }, [{ message: "the source does not respond" }])
+      state.problems.report({ name: "refresh" }, [makeBlockage("the source does not respond")])
       assert.deepInclude(statusAt(5_000), { state: "blocked", secondsAtRisk: null })
     }))
 })

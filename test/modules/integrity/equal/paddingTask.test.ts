@@ -6,6 +6,7 @@ import type { FlowState } from "../../../../src/flow/status/flowState.ts"
 import { makeFlowWorld } from "../../service/flowWorld.ts"
 import { findTask } from "../../flow/status/flowStates.ts"
 import { itVirtual } from "../../../kit/virtualTime.ts"
+import { makeFailure } from "../../../kit/flowFindings.ts"
 
 itVirtual(
   "a lane clears the padding that an earlier lane has reported, and another process has finished",
@@ -17,7 +18,7 @@ itVirtual(
       let state: FlowState | undefined
       yield* runService({ ...yield* world.config({}), http: null }, { untilCaughtUp: true }, (config, handle) => {
         state = handle.state
-        state.problems.report({ name: "padding", shownAs: "task" }, [{ message: "orders-0 is being padded" }])
+        state.problems.report({ name: "padding", isTask: true }, [makeFailure("orders-0 is being padded")])
         return runFlow(config, handle)
       }).pipe(Effect.provide(Logger.layer([])))
       assert.strictEqual(findTask(state!, "padding")?.state, "ok")

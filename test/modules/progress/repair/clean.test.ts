@@ -130,7 +130,7 @@ it.effect("a check that keeps failing or is paused is shown after a minute, unti
       onRepaired: () => {},
       log: () => {}
     })
-    yield* Effect.forkScoped(runCheck(state, repairs.makeReport(() => false)))
+    yield* Effect.forkScoped(runCheck(state, repairs.makeReport(state)))
     const after = (ms: number) =>
       Effect.map(TestClock.adjust(ms), () => [findTask(state, "repair")?.state, counts.at(-1) ?? 0, lines.length])
     yield* Effect.forkScoped(repairs.run)

@@ -1,12 +1,14 @@
 /** The facts about a flow of 300 topics, of which this process reads every second one. */
 import type { FailoverStatus } from "../../../../src/metrics/failoverStatus.ts"
 import { toOptionWords } from "../../../../src/flow/findings/commandText.ts"
-import { aboutGroup, aboutTopic } from "../../../../src/flow/findings/finding.ts"
-import { toFailoverProblem } from "../../../../src/flow/status/flowState.ts"
-import type { FlowProblem } from "../../../../src/flow/status/problems.ts"
-import { findPauses, PAUSE } from "../../../../src/service/summary/conditions.ts"
-import type { SummarizedProblem, SummaryFacts } from "../../../../src/service/summary/facts.ts"
+import { aboutFlow, aboutGroup, aboutTopic, type Finding, makeFinding } from "../../../../src/flow/findings/finding.ts"
+import { makeBrokerOwner } from "../../../../src/flow/status/brokerProblems.ts"
+import { FAILOVER_CHECK, toFailoverProblem } from "../../../../src/flow/status/flowState.ts"
+import type { OpenFinding } from "../../../../src/flow/status/problems.ts"
+import { findPauses } from "../../../../src/service/summary/conditions.ts"
+import type { SummaryFacts } from "../../../../src/service/summary/facts.ts"
 import { flow, NOW_MS, partition, strayWrite } from "../../../kit/statusDocuments.ts"
+import { makeBlockage, makeFailure } from "../../../kit/flowFindings.ts"
 
 const TOPICS = Array.from({ length: 300 }, (_, n) => `topic-${n}`)
 
@@ -14,23 +16,28 @@ export const OUTAGE_MS = NOW_MS - 240_000
 
 /** By default, the problems began shortly after the outage. */
 export const own = (
-  shownAs: SummarizedProblem["owner"]["shownAs"],
-  name: string,
-  problems: ReadonlyArray<FlowProblem>,
+  owner: OpenFinding["owner"],
+  findings: ReadonlyArray<Omit<OpenFinding, "owner" | "sinceMs">>,
   sinceMs = OUTAGE_MS + 20_000
-): ReadonlyArray<SummarizedProblem> => problems.map((problem) => ({ ...problem, owner: { name, shownAs }, sinceMs }))
+): ReadonlyArray<OpenFinding> => findings.map((finding) => ({ ...finding, owner, sinceMs }))
+
+export const failTask = (name: string, message: string, sinceMs?: number) =>
+  own({ name, isTask: true }, [makeFailure(message)], sinceMs)
+
+export const pause = (topic: string) => own({ name: "conditions" }, findPauses([topic], WELL.makeCommand))
 
 /** `down` of the cluster's three brokers cannot be used. */
 export const makeOutage = (cluster: string, down: number, failure = "unreachable") => {
-  const brokers = Array.from({ length: down }, (_, n) => `${cluster}-${n}:9092`)
-  const problems = brokers.map((broker) => ({ message: `${broker}: refused`, cause: { broker, failure } }))
-  return own("broker", cluster, problems, OUTAGE_MS)
+  const findings = Array.from({ length: down }, (_, n) => `${cluster}-${n}:9092`).map((broker) =>
+    makeFinding("broker-unusable", aboutFlow("flow"), `${broker}: refused`, { cause: { broker, failure } })
+  )
+  return own(makeBrokerOwner(cluster), findings, OUTAGE_MS)
 }
 
-export const block = (topic: string, message: string, cause: FlowProblem["cause"] = {}) =>
-  own("partition", "partitions", [{ subject: aboutTopic(topic), partition: 0, message, cause }])
+export const block = (topic: string, message: string, cause: Finding["cause"] = {}) =>
+  own({ name: "partitions" }, [makeFinding("partition-blocked", aboutTopic(topic), message, { partition: 0, cause })])
 
-export const addProblems = (facts: SummaryFacts, ...problems: ReadonlyArray<ReadonlyArray<SummarizedProblem>>) => ({
+export const addProblems = (facts: SummaryFacts, ...problems: ReadonlyArray<ReadonlyArray<OpenFinding>>) => ({
   ...facts,
   problems: [...facts.problems, ...problems.flat()]
 })
@@ -39,7 +46,7 @@ export const addProblems = (facts: SummaryFacts, ...problems: ReadonlyArray<Read
 export const addFindings = (facts: SummaryFacts, ...added: FailoverStatus["findings"]): SummaryFacts => {
   const findings = [...facts.flow.failover?.findings ?? [], ...added]
   const flow = { ...facts.flow, failover: { ...READY, ready: false, findings } }
-  return addProblems({ ...facts, flow }, own("failover", "failover", added.map(toFailoverProblem)))
+  return addProblems({ ...facts, flow }, own(FAILOVER_CHECK, added.map(toFailoverProblem)))
 }
 
 export const makeFlowFinding = (code: string, message: string): FailoverStatus["findings"][number] => ({
@@ -76,8 +83,8 @@ export const SOURCE_DOWN: SummaryFacts = addFindings({
   ...WELL,
   problems: [
     ...makeOutage("east", 3),
-    ...own("stall", "refresh", [{ message: "could not refresh the topics", cause: { broker: "east-1:9092" } }]),
-    ...["acls", "groups"].flatMap((task) => own("task", task, [{ message: "no response" }])),
+    ...own({ name: "refresh" }, [makeBlockage("could not refresh the topics", { cause: { broker: "east-1:9092" } })]),
+    ...["acls", "groups"].flatMap((task) => failTask(task, "no response")),
     ...TOPICS.flatMap((topic, n) => n % 2 === 0 ? block(topic, "refused", { cluster: "source" }) : [])
   ],
   lastLags: TOPICS.map((topic, n) => ({ topic, lag: lastLagOf(n), atMs: OUTAGE_MS - 5_000 })),
@@ -124,5 +131,5 @@ export const FIVE_CAUSES = addProblems(
     remedies: [{ text: "If they were deleted on purpose, delete them on \"east\" too" }]
   }),
   block("topic-9", "offset 7 is 9.07 kB, above max.message.bytes (5 kB) of topic-9"),
-  own("summary", PAUSE.name, findPauses(["topic-12"], WELL.makeCommand))
+  pause("topic-12")
 )

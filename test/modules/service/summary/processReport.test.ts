@@ -14,7 +14,7 @@ describe("a process's report", () => {
     for (let n = 0; n < 5_000; n++) state.block(state.partition(`topic-${n}`, 0, "copy"), "the target rejects it")
     const report = makeReport(state, [], Number.MAX_SAFE_INTEGER)!
     assert.isBelow(ProcessReportRecord.make(["id"], report)[1].length, 20_000)
-    const { causes, failover } = summarizeFlow({ ...WELL, problems: listReportedProblems(report, "b") })
+    const { causes, failover } = summarizeFlow({ ...WELL, problems: listReportedProblems(report, "flow", "b") })
     assert.match(causes[0]!.headline, /^5,000 partitions are blocked/)
     assert.strictEqual(failover.verdict, "NOT ready: 5,000 partitions are blocked")
   })

@@ -8,16 +8,18 @@ import {
   addFindings,
   addProblems,
   block,
+  failTask,
   FIVE_CAUSES,
   makeFlowFinding,
   makeGroupAhead,
   makeOutage,
   OUTAGE_MS,
   own,
+  pause,
   SOURCE_DOWN,
   WELL
 } from "./outages.ts"
-import { BACKLOG, findBacklog, findPauses, PAUSE, SIDELINED } from "../../../../src/service/summary/conditions.ts"
+import { findBacklog, SIDELINED } from "../../../../src/service/summary/conditions.ts"
 import { listReachFindings } from "../../../../src/flow/status/reach.ts"
 
 const edit = (facts: SummaryFacts, changes: Partial<Flow>): SummaryFacts => ({
@@ -42,13 +44,13 @@ const ONE_BROKER_DOWN = addProblems(
 
 const STALLED_SYNC = addProblems(
   addFindings(WELL, { ...makeFlowFinding("sync-stalled", "the ACLs may be out of date"), cause: { task: "acls" } }),
-  own("task", "acls", [{ message: "denied" }])
+  failTask("acls", "denied")
 )
 
 const stepAside = (isSelf: boolean) => {
   const unreached = [{ end: "source", address: "east-0:9092", cause: "unreachable" } as const]
   const reach = { isReachedElsewhere: isSelf, sidelined: [{ instance: "b", isSelf, unreached }] }
-  return own("summary", SIDELINED.name, listReachFindings(WELL.flow, reach))
+  return own(SIDELINED, listReachFindings(WELL.flow, reach))
 }
 
 const CUT_OFF = { ...addProblems(SOURCE_DOWN, stepAside(true)), isReachedElsewhere: true, sidelinedAs: "b" }
@@ -96,7 +98,7 @@ describe("a flow's summary", () => {
     const foundAt = new Date(OUTAGE_MS - 600_000).toISOString()
     const { causes, failover } = summarizeFlow(addProblems(
       addFindings(SOURCE_DOWN, { ...strayWrite("topic-1"), foundAt }),
-      own("task", "settings", [{ message: "rejected" }], OUTAGE_MS - 3_600_000)
+      failTask("settings", "rejected", OUTAGE_MS - 3_600_000)
     ))
     assert.deepStrictEqual(causes.slice(1).map(({ headline, since }) => [headline, since]), [
       [`a client has written to topic topic-1 on the standby "west"`, foundAt],
@@ -205,7 +207,7 @@ describe("a flow's summary", () => {
       [
         "the topic is paused",
         addFindings(
-          addProblems(WELL, own("summary", PAUSE.name, findPauses(["logs"], WELL.makeCommand))),
+          addProblems(WELL, pause("logs")),
           stall("logs"),
           deny("logs")
         ),
@@ -265,7 +267,7 @@ describe("a flow's summary", () => {
   it("names a backlog and its worst partitions, but not the lag of a flow that keeps up", () => {
     const lagBy = (lagSeconds: number) => {
       const partitions = [5, 9_000].map((lag, n) => partition("orders", n, { lag, lagSeconds }))
-      const backlog = own("summary", BACKLOG.name, findBacklog(partitions, []))
+      const backlog = own({ name: "conditions" }, findBacklog("flow", partitions, []))
       return addProblems(edit(WELL, { secondsAtRisk: lagSeconds, partitions }), backlog)
     }
     assert.isEmpty(listHeadlines(lagBy(2)))

@@ -2,13 +2,15 @@ import { assert, describe, it } from "vitest"
 import { CATALOG, FINDING_CODES } from "../../../../src/catalog/catalog.ts"
 import { renderStatus } from "../../../../src/cli/statusCommand.ts"
 import { describeOverall } from "../../../../src/metrics/page/overall.js"
-import { BACKLOG, reportConditions } from "../../../../src/service/summary/conditions.ts"
+import { reportConditions } from "../../../../src/service/summary/conditions.ts"
 import type { SummaryFacts } from "../../../../src/service/summary/facts.ts"
 import { summarizeFlow } from "../../../../src/service/summary/summary.ts"
+import { FLOW_STATE } from "../../../../src/flow/status/flowState.ts"
 import { START } from "../../../../src/topics/flowTopics.ts"
 import { makeFlowState } from "../../flow/status/flowStates.ts"
 import { NOW_MS, status } from "../../../kit/statusDocuments.ts"
 import { addFindings, addProblems, makeFlowFinding, makeGroupAhead, own, WELL } from "./outages.ts"
+import { makeBlockage, makeStateReason } from "../../../kit/flowFindings.ts"
 
 const warnOf = (topic: string, records: number, code = "copy-starts-earlier") => ({
   ...makeFlowFinding(code, `${topic} differs by ${records}`),
@@ -37,7 +39,7 @@ describe("a warning", () => {
 
   it("is listed once, although a guard's task has it too", () => {
     const finding = warnOf("logs", 7, "weak-durability")
-    const facts = addProblems(addFindings(WELL, finding), own("task", "durability", [finding]))
+    const facts = addProblems(addFindings(WELL, finding), own({ name: "durability", isTask: true }, [finding]))
     assert.lengthOf(summarizeFlow(facts).warnings ?? [], 1)
     assert.isEmpty(summarizeFlow(facts).causes)
   })
@@ -74,7 +76,7 @@ it("an old backlog needs attention only if it outlasts the first minute of the p
   const listBacklogsAt = (wallMs: number) => {
     Object.assign(state.partition("events", 0, "events"), { lag: 9_000, lagSeconds: 600_000, polledAtMs: wallMs })
     reportConditions(state, (command) => [command], wallMs)
-    return state.problems.listOf(BACKLOG)
+    return state.problems.list().filter(({ code }) => code === "flow-lagging")
   }
   assert.isEmpty(listBacklogsAt(7_000))
   assert.lengthOf(listBacklogsAt(61_000), 1)
@@ -87,13 +89,13 @@ describe("a flow that is starting", () => {
   })
 
   it("needs no attention at first, and is not called running", () => {
-    const discovering = addProblems(startedAgo(5_000), own("stall", START.name, [{ message: "discovering topics" }]))
+    const discovering = addProblems(startedAgo(5_000), own(START, [makeBlockage("discovering topics")]))
     assert.match(render(discovering), /^Flow flow is starting\./)
     assert.include(describeOverall(toDocument(startedAgo(5_000))), { text: "starting", tone: "idle" })
   })
 
   it("needs attention after a minute, or as soon as it reports an obstacle", () => {
-    const waiting = addProblems(startedAgo(5_000), own("state", "state", [{ message: "no response" }]))
+    const waiting = addProblems(startedAgo(5_000), own(FLOW_STATE, [makeStateReason("no response")]))
     for (const facts of [startedAgo(61_000), waiting]) {
       assert.match(render(facts), /^Flow flow needs attention: the flow is starting/)
     }

@@ -5,7 +5,7 @@ import { isAllow, isDeny } from "../../../../src/sync/acls/acl.ts"
 import { describeAcls } from "../../../../src/kafka/wire/messages/describeAcls.ts"
 import { CLUSTER_AUTHORIZATION_FAILED } from "../../../../src/kafka/wire/protocol/errorCodes.ts"
 import { makeAccessWorld } from "./accessWorld.ts"
-import { formatProblem } from "../../../../src/flow/status/problems.ts"
+import { describeFinding } from "../../../../src/flow/findings/finding.ts"
 import { itVirtual } from "../../../kit/virtualTime.ts"
 
 const REQUEST_TIMED_OUT = 7
@@ -83,7 +83,7 @@ describe("a write block", () => {
     () =>
       Effect.gen(function*() {
         const { clusters, sync, west } = yield* makeAccessWorld(FULL, WRITES, "ALLOW alice READ group app*")
-        const dry = (yield* sync({ "sync.topic.acls.dry.run": true })).notes.map(formatProblem).join()
+        const dry = (yield* sync({ "sync.topic.acls.dry.run": true })).notes.map(describeFinding).join()
         for (const text of [dry, JSON.stringify(yield* clusters.check({}))]) {
           assert.match(
             text,

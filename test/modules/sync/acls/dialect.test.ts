@@ -2,7 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { coversHost } from "../../../../src/sync/acls/hosts.ts"
-import { formatProblem } from "../../../../src/flow/status/problems.ts"
+import { describeFinding } from "../../../../src/flow/findings/finding.ts"
 import { itVirtual } from "../../../kit/virtualTime.ts"
 import { makeAccessWorld, runAclCommand } from "./accessWorld.ts"
 
@@ -51,7 +51,7 @@ describe.each(["topics", "all"])("with sync.acls: %s", (mode) => {
         assert.deepStrictEqual(listHosts(), [INSIDE, OUTSIDE])
         east.add(DENIES_RANGE, "ALLOW audit READ topic orders")
         assert.match(
-          (yield* sync()).notes.map(formatProblem).join(),
+          (yield* sync()).notes.map(describeFinding).join(),
           /billing.* is not copied: DENY.*no address ranges/
         )
         const findings = yield* assess()

@@ -88,7 +88,7 @@ describe("on a target that is open by default", () => {
         clusters.west.createTopic("orders")
         yield* clusters.runAs({ "sync.acls": "topics", "sync.topic.acls.enabled": false }, { untilCaughtUp: true })
         yield* claimAsEarlierRelease(clusters.west, "orders")
-        assert.include((yield* sync()).notes.join(), "no ACL protects")
+        assert.include((yield* sync()).notes.map(({ message }) => message).join(), "no ACL protects")
         assert.include(yield* codes, "copy-unprotected")
         for (const { remedies } of yield* assess()) {
           west.stored.clear()

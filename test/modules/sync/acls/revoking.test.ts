@@ -3,7 +3,7 @@ import { assert } from "@effect/vitest"
 import { Effect } from "effect"
 import { makeControlLog } from "../../../../src/flow/control/controlLog.ts"
 import { planGroupMove, planGroupReturn } from "../../../../src/flow/state/flowCommands.ts"
-import { formatProblem } from "../../../../src/flow/status/problems.ts"
+import { describeFinding } from "../../../../src/flow/findings/finding.ts"
 import { parseAcl } from "../../../kit/embedded/acls.ts"
 import { itVirtual } from "../../../kit/virtualTime.ts"
 import { removeTopic } from "../../service/removeTopic.ts"
@@ -61,7 +61,7 @@ itVirtual.each(["topics", "all"])(
       })
       yield* controlLog.write([planGroupMove(yield* controlLog.read, "billing", "orders", [])])
       east.remove(...acls)
-      assert.match((yield* sync()).notes.map(formatProblem).join(), /User:billing.* is kept although.*kafka-acls/)
+      assert.match((yield* sync()).notes.map(describeFinding).join(), /User:billing.* is kept although.*kafka-acls/)
       assert.deepStrictEqual(acls.filter((acl) => west.has(acl)), [READS, onGroup])
       assert.isEmpty((yield* assess()).filter(({ code }) => code === "access-too-wide"))
 

@@ -8,7 +8,7 @@ import { makeAccessWorld, runAclCommand, syncOnce } from "./accessWorld.ts"
 import { alterGroupOffsets } from "../../../../src/kafka/admin/groups.ts"
 import type { Embedded } from "../../../kit/embedded/embedded.ts"
 import { removeTopic } from "../../service/removeTopic.ts"
-import { formatProblem } from "../../../../src/flow/status/problems.ts"
+import { describeFinding } from "../../../../src/flow/findings/finding.ts"
 import { itVirtual } from "../../../kit/virtualTime.ts"
 
 const POLICY_VIOLATION = 44
@@ -60,7 +60,7 @@ describe("a team's flow", () => {
         yield* invoices.run("promote")
         const all = [...OF_BILLING, SHARED, OF_ANYONE, ...OF_MAILER]
         for (const acl of all) east.remove(acl)
-        assert.match((yield* orders.sync).notes.map(formatProblem).join(), /mailer.* is kept although/)
+        assert.match((yield* orders.sync).notes.map(describeFinding).join(), /mailer.* is kept although/)
         assert.deepStrictEqual(all.filter((acl) => west.has(acl)), OF_MAILER)
         yield* commit(clusters.west, "mailer", "invoices")
         yield* invoices.run("retire", "--flow", invoices.name, "--yes")
@@ -90,7 +90,7 @@ describe("a team's flow", () => {
         yield* orders.sync
         assert.deepStrictEqual(requests.map((request) => west.allows(request)), [false, true, true])
         const { notes } = yield* orders.sync
-        assert.lengthOf(notes.map(formatProblem).filter((note) => note.includes("the clients of offers")), 2)
+        assert.lengthOf(notes.map(describeFinding).filter((note) => note.includes("the clients of offers")), 2)
       })
   )
 
@@ -106,7 +106,9 @@ describe("a team's flow", () => {
         yield* commit(clusters.west, "billing", "orders")
         const revoked = [...OF_BILLING, ...OF_MAILER.slice(1), OF_ANYONE]
         for (const acl of revoked) east.remove(acl)
-        const note = (yield* orders.sync).notes.map(formatProblem).find((one) => one.includes("the clients of local"))!
+        const note = (yield* orders.sync).notes.map(describeFinding).find((one) =>
+          one.includes("the clients of local")
+        )!
         assert.deepStrictEqual(revoked.filter((acl) => west.has(acl)), [GROUP])
         runAclCommand({ west }, note.split(", run ")[1]!.replaceAll("'", "").split(" "))
         yield* orders.sync

@@ -224,7 +224,7 @@ describe("topic delete sync", () => {
       const first = yield* pass
       assert.strictEqual(first.changed, 0)
       assert.match(
-        first.notes.join("\n"),
+        first.notes.map(({ message }) => message).join("\n"),
         /theirs is kept because no broker has confirmed that this flow created it.*\n.*recreated is kept.*\n.*shared is kept because flow g has.*\n.*routed is kept because flow g has/
       )
       yield* removeTopic(east, "b")
@@ -251,7 +251,7 @@ describe("topic delete sync", () => {
       yield* pass
       const { changed, problems } = yield* pass
       assert.strictEqual(changed, 0)
-      assert.match(problems.join(), /^topic deletes are not synced: __onceover_control_g cannot be read/)
+      assert.match(problems[0]!.message, /^topic deletes are not synced: __onceover_control_g cannot be read/)
       partition.leader = leader
       assert.strictEqual((yield* pass).changed, 1)
     })))
@@ -276,7 +276,10 @@ describe("topic delete sync", () => {
       assert.deepInclude(yield* pass, { changed: 0, notes: [] })
       const { changed, notes: said } = yield* pass
       assert.strictEqual(changed, 1)
-      assert.match(said.join(), /^topic both was deleted on the source: east\.both is kept/)
+      assert.match(
+        said.map(({ message }) => message).join(),
+        /^topic both was deleted on the source: east\.both is kept/
+      )
       const left = [...west.state.topics.keys()].filter((name) => name.startsWith("east.")).toSorted()
       assert.deepStrictEqual(left, ["east.both", "east.lost", "east.old"])
     })))

@@ -11,7 +11,14 @@ describe("the emitter", () => {
     Effect.gen(function*() {
       const cluster = yield* (yield* makeEmbedded()).cluster("flow")
       const producer = yield* makeProducer({ cluster, purpose: "checkpoints" })
-      const emit = makeEmitter({ cluster, admin: cluster, producer, topic: "east.checkpoints.internal", replicas: 1 })
+      const emit = makeEmitter({
+        cluster,
+        admin: cluster,
+        flow: "f",
+        producer,
+        topic: "east.checkpoints.internal",
+        replicas: 1
+      })
       const checkpoint = { key: Buffer.from("app"), value: Buffer.from("7") }
       const written: Array<number> = []
       for (const records of [[checkpoint], [checkpoint], [], [checkpoint]]) written.push((yield* emit(records)).changed)
