@@ -1,9 +1,12 @@
 /** What the setting `partitioning` means for a flow's target topics. Pure. */
 import { isPlacedByKey } from "../config/partitioning.ts"
+import { isUserCode } from "../config/transforms.ts"
 import type { ResolvedFlow } from "../config/types.ts"
 import type { ControlRecord, ControlRecords } from "../flow/control/recordKind.ts"
 import { findLastPartitionCount, planPartitioning } from "../flow/state/placement.ts"
 import { partitionIndexes } from "../kafka/wire/partitionName.ts"
+import { listOtherRoutes } from "../mirror/transforms/routed.ts"
+import { listFurtherRoutes } from "./namedRoutes.ts"
 import type { MirroredTopic } from "./selectTopics.ts"
 
 /**
@@ -24,9 +27,21 @@ export const countNeededPartitions = (
 export const listCopyPartitions = (flow: ResolvedFlow, partition: number, targetCount: number): ReadonlyArray<number> =>
   isPlacedByKey(flow) ? partitionIndexes(targetCount) : [partition]
 
-/** Stores the flow's partitioning for these topics. That must precede their routes, or a restart would take it for a change. */
-export const planPlacements = (
-  { partitioning = "source" }: ResolvedFlow,
+/** Lists each topic once for each target topic in which the flow places its records. */
+export const listPlacedRoutes = (
+  flow: ResolvedFlow,
   records: ControlRecords,
   topics: ReadonlyArray<MirroredTopic>
-): ReadonlyArray<ControlRecord> => topics.flatMap(({ target }) => planPartitioning(records, target, partitioning))
+): ReadonlyArray<MirroredTopic> => [
+  ...topics,
+  ...flow.transforms.some(isUserCode) ? listFurtherRoutes(records, topics) : listOtherRoutes(topics)
+]
+
+/** Stores the flow's partitioning for these topics. That must precede their routes, or a restart would take it for a change. */
+export const planPlacements = (
+  flow: ResolvedFlow,
+  records: ControlRecords,
+  topics: ReadonlyArray<MirroredTopic>
+): ReadonlyArray<ControlRecord> =>
+  listPlacedRoutes(flow, records, topics)
+    .flatMap(({ target }) => planPartitioning(records, target, flow.partitioning ?? "source"))

@@ -8,16 +8,17 @@ import { checkHasHadRecords } from "../../kafka/admin/hasHadRecords.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
 import { wasRecreated } from "../../kafka/wire/topicId.ts"
 import type { ConnectedFlow } from "../../topics/connectedFlow.ts"
+import { listPlacedRoutes } from "../../topics/placement.ts"
 import type { MirroredTopic } from "../../topics/selectTopics.ts"
 
-/** One finding for each topic that must be left out. */
+/** One finding for each target topic for whose sake a topic must be left out. */
 export const findSwitchedTopics = Effect.fnUntraced(function*(
   { clusters, controlLog, flow }: Pick<ConnectedFlow, "clusters" | "controlLog" | "flow">,
   topics: ReadonlyArray<MirroredTopic>
 ): Effect.fn.Return<ReadonlyArray<Finding>, WireError> {
   const records = controlLog.cached()
   const { partitioning = "source" } = flow
-  const switched = topics.filter(({ sourceId, target }) =>
+  const switched = listPlacedRoutes(flow, records, topics).filter(({ sourceId, target }) =>
     findPartitioning(records, target) !== partitioning && findTargetId(records, target, sourceId) !== undefined
   )
   if (switched.length === 0) return []

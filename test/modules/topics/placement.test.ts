@@ -187,6 +187,26 @@ describe("placing by key", () => {
           world.assertPlaced(80, COPY, after === "key" ? undefined : crc32)
         })
     )
+
+    itVirtual(
+      `leaves it out after a switch from ${before} to ${after} if a module has chosen the target topic`,
+      () =>
+        Effect.gen(function*() {
+          const world = yield* makePlacedWorld({ partitioning: after })
+          const module = world.withModule("route", `return { ...record, topic: "chosen" }`)
+          world.produce(40)
+          yield* world.catchUp({ ...module, partitioning: before })
+          world.produce(40)
+          const checked = yield* world.command("check", module)
+          assert.include(checked.out, `chosen has records that were placed by partitioning: ${before}`)
+          yield* world.runAs(module)
+          yield* Effect.sleep("10 seconds")
+          assert.lengthOf(world.readCopies("chosen"), 40)
+          yield* removeTopic(world.west, "chosen")
+          yield* world.until("the advice to replay", () => world.lines.some((line) => line.includes("onceover replay")))
+          assert.notInclude((yield* world.command("check", module)).out, "two partitions")
+        })
+    )
   }
 
   itVirtual("refuses to translate offsets, and to compare keys", () =>
