@@ -20,17 +20,24 @@ export const push = (ranges: Array<{ first: number; last: number }>, first: numb
 }
 
 /**
- * Unused scratch buffers. Each delivery being copied needs its own, because other lanes run while one awaits an
- * asynchronous transform.
+ * Unused scratch buffers. Each batch that is being read or built needs its own, because other lanes run while one awaits an
+ * asynchronous transform. A flow that places by key builds a small batch for each target partition, so the limit is in bytes.
  */
 const idle: Array<Scratch> = []
-const MAX_IDLE = 4
+let idleBytes = 0
+const MAX_IDLE_BYTES = 16 * 1024 * 1024
 
-const takeScratch = (): Scratch => idle.pop() ?? new Scratch()
+const takeScratch = (): Scratch => {
+  const scratch = idle.pop() ?? new Scratch()
+  idleBytes -= scratch.capacity
+  return scratch
+}
 
 const releaseScratch = (scratch: Scratch): void => {
   scratch.done()
-  if (idle.length < MAX_IDLE) idle.push(scratch)
+  if (idleBytes + scratch.capacity > MAX_IDLE_BYTES) return
+  idleBytes += scratch.capacity
+  idle.push(scratch)
 }
 
 /** The batch being built for one target partition. */

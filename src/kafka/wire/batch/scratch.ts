@@ -6,9 +6,16 @@
 /** A larger buffer is freed once it is outgrown or done with. Several would pile up before a garbage collection. */
 const KEPT_BYTES = 8 * 1024 * 1024
 
+/** Below this size, an allocation costs more than the bytes that it leaves unused. */
+const SMALL_BYTES = 64 * 1024
+
 export class Scratch {
   #memory: Buffer = Buffer.alloc(0)
   #made: Buffer | null = null
+
+  get capacity(): number {
+    return this.#memory.length
+  }
 
   /**
    * Returns the buffer, with at least `bytes` bytes. Its content is unchanged, except that growing it preserves only the
@@ -18,7 +25,8 @@ export class Scratch {
     const before = this.#memory
     if (before.length >= bytes) return before
     // Grow by at least half, so that small increments do not each cause a copy.
-    const grown = Buffer.allocUnsafeSlow(Math.ceil(Math.max(bytes, before.length * 1.5, 64 * 1024)))
+    const roomy = Math.max(before.length * 1.5, Math.min(4 * bytes, SMALL_BYTES))
+    const grown = Buffer.allocUnsafeSlow(Math.ceil(Math.max(bytes, roomy)))
     before.copy(grown, 0, 0, kept)
     if (before.length > KEPT_BYTES) discard(before)
     this.#memory = grown
