@@ -10,6 +10,7 @@ import { UnreadableDocument } from "./fields/unreadable.ts"
 import { ID_PREFIX_BYTES, measurePrefix } from "./fields/wireFormat.ts"
 import type { Parameters } from "./parameters.ts"
 import type { MirrorRecord } from "./transform.ts"
+import { countMatches } from "./withFields.ts"
 
 /** Returns null for a record that has nothing to test. Throws if it cannot be read, or must wait for its schema. */
 export type ContentTest = (record: MirrorRecord) => boolean | null
@@ -36,20 +37,12 @@ export const makeFieldMatches = (
   }
   const rules = new FieldRules({ paths: [path], unlisted: "copy", onValue })
   const findMatches = counts.open({ transform: `predicates.${name}`, setting: "field", paths: [field] })
-  return (record) => {
-    if (record.value === null) return null
-    const document = findDocument(record, "value", record.value, schemas)
-    const matches = rules.observer = findMatches(record.topic)
+  const testValue = countMatches(rules, findMatches, (record, value) => {
     hasMatched = false
-    try {
-      readDocument(rules, document)
-    } catch (error) {
-      matches.discardRecord()
-      throw error
-    }
-    matches.endRecord()
+    readDocument(rules, findDocument(record, "value", value, schemas))
     return hasMatched
-  }
+  })
+  return (record) => record.value === null ? null : testValue(record, record.value)
 }
 
 /** MurmurHash3's last step. It makes the sample independent of the partition, which librdkafka takes from the same CRC-32. */

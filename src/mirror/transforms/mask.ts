@@ -13,7 +13,7 @@ import { UnreadableDocument } from "./fields/unreadable.ts"
 import { findPrefixHeader } from "./fields/wireFormat.ts"
 import type { Parameters } from "./parameters.ts"
 import type { Header, MirrorRecord, OnEnvelope, TransformStep } from "./transform.ts"
-import { listPaths, waitForSchemas, withContent } from "./withFields.ts"
+import { countMatches, listPaths, waitForSchemas, withContent } from "./withFields.ts"
 
 /** Returns the key to write. It reports the paths that it finds in the key. */
 type MaskKey = (record: MirrorRecord, key: Buffer, observer: PathObserver) => Buffer
@@ -118,22 +118,15 @@ export const makeMask = (
     return headers.filter((header, n) => n === ofKey || n === value?.header || isListed(header))
   }
 
-  const apply = (record: MirrorRecord): MirrorRecord => {
-    const { key, topic, value } = record
-    if (value === null) {
-      return withContent(record, key && maskKey(record, key, NO_OBSERVER), null, maskHeaders(record, null))
-    }
+  const maskWithValue = countMatches(rules, findMatches, (record, value) => {
     const document = findDocument(record, "value", value, schemas)
-    const matches = rules.observer = findMatches(topic)
-    try {
-      const maskedKey = key && maskKey(record, key, matches)
-      const maskedValue = readDocument(rules, document)
-      matches.endRecord()
-      return withContent(record, maskedKey, maskedValue, maskHeaders(record, document))
-    } catch (error) {
-      matches.discardRecord()
-      throw error
-    }
+    const key = record.key && maskKey(record, record.key, rules.observer)
+    return withContent(record, key, readDocument(rules, document), maskHeaders(record, document))
+  })
+  const apply = (record: MirrorRecord): MirrorRecord => {
+    const { key, value } = record
+    if (value !== null) return maskWithValue(record, value)
+    return withContent(record, key && maskKey(record, key, NO_OBSERVER), null, maskHeaders(record, null))
   }
   const route: OnEnvelope = (record) => ({ ...record, headers: record.headers.filter(isListed) })
   return { apply: waitForSchemas(apply), route }

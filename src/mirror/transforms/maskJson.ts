@@ -11,7 +11,7 @@ import { FieldRules } from "./fields/rules.ts"
 import { ID_PREFIX_BYTES } from "./fields/wireFormat.ts"
 import type { Parameters } from "./parameters.ts"
 import type { ApplyStep } from "./transform.ts"
-import { listPaths, withContent } from "./withFields.ts"
+import { countMatches, listPaths, withContent } from "./withFields.ts"
 
 const chooseTreatment = ({ optional }: Parameters): Treatment => {
   const method = optional("replace.with")
@@ -44,21 +44,13 @@ export const makeMaskJson = (parameters: Parameters, transform: string, counts: 
   })
   const allowsSchemaId = optional("schema.id.prefix")?.toLowerCase() === "true"
   const findMatches = counts.open({ transform, setting, paths: listed })
-  return (record) => {
-    const { topic, value } = record
-    if (value === null) return record
-    const matches = rules.observer = findMatches(topic)
+  const maskValue = countMatches(rules, findMatches, (_record, value) => {
     // No JSON starts with a zero byte.
     const start = value[0] === 0 ? ID_PREFIX_BYTES : 0
     if (start > 0 && !allowsSchemaId) throw new InvalidJson(SCHEMA_ID_HINT)
-    try {
-      // Only a hash depends on the declared type.
-      const masked = readJson(rules, value, start, treatment === "hash" ? readType(value, start) : null)
-      matches.endRecord()
-      return withContent(record, record.key, masked, record.headers)
-    } catch (error) {
-      matches.discardRecord()
-      throw error
-    }
-  }
+    // Only a hash depends on the declared type.
+    return readJson(rules, value, start, treatment === "hash" ? readType(value, start) : null)
+  })
+  return (record) =>
+    record.value === null ? record : withContent(record, record.key, maskValue(record, record.value), record.headers)
 }
