@@ -1,6 +1,7 @@
 /** One run: create the target topics, start a mirror, measure it, verify the target, and delete what the run created. */
 import { join } from "node:path"
 import { setTimeout as delay } from "node:timers/promises"
+import { sumBy } from "../src/util/sum.ts"
 import { sumCpuSeconds } from "./brokerUsage.ts"
 import { assertSameRecords, type Digest } from "./digest.ts"
 import { computeThroughput, type Latency, type Sample, type Throughput } from "./figures.ts"
@@ -54,11 +55,13 @@ export interface Backlogged {
 
 const targetOf = ({ job, program }: Run): Backlogged => ({ prefix: program.targetPrefix(job), workload: job.workload })
 
+export type MirrorProcess = Pick<Mirror, "output" | "pid" | "running">
+
 /** Samples until the backlog is committed on the target, or until the mirror has been writing for `limitMs`. */
 export const sampleBacklog = (
   session: Session,
   { prefix, workload }: Backlogged,
-  mirror: Pick<Mirror, "output" | "pid" | "running">,
+  processes: ReadonlyArray<MirrorProcess>,
   records: number,
   limitMs = Infinity
 ) =>
@@ -66,22 +69,23 @@ export const sampleBacklog = (
     const sumOffsets = (committed: boolean) => sumEndOffsets(admin, prefix, workload, committed)
     // Sampling many partitions would take CPU time from the mirror.
     const intervalMs = workload.topics > 100 || workload.partitions > 100 ? 250 : 50
+    const output = () => processes.map((one) => one.output()).join("\n")
     const samples: Array<Sample> = []
     let firstWrite = Infinity
     let lastWrite = performance.now()
     while (performance.now() - firstWrite < limitMs) {
       const offsets = await sumOffsets(false)
       const atMs = performance.now()
-      if (!mirror.running()) throw new Error(`the mirror exited: ${mirror.output()}`)
+      if (!processes.every((one) => one.running())) throw new Error(`the mirror exited: ${output()}`)
       if (offsets > (samples.at(-1)?.offsets ?? 0)) {
         firstWrite = Math.min(firstWrite, atMs)
         lastWrite = atMs
       }
       const brokers = session.localClusters.length > 0 && { brokerSeconds: sumCpuSeconds(session.localClusters) }
-      samples.push({ atMs, offsets, cpuSeconds: cpuSeconds(mirror.pid), ...brokers })
+      samples.push({ atMs, offsets, cpuSeconds: sumBy(processes, ({ pid }) => cpuSeconds(pid)), ...brokers })
       if (offsets >= records && atMs - lastWrite > QUIET_MS && await sumOffsets(true) === offsets) break
       if (atMs - lastWrite > STALL_MS) {
-        throw new Error(`stalled at ${offsets} of ${records} records: ${mirror.output()}`)
+        throw new Error(`stalled at ${offsets} of ${records} records: ${output()}`)
       }
       await delay(intervalMs)
     }
@@ -116,7 +120,7 @@ export const warmUp = (run: Run, { records }: Backlog, limitMs: number): Promise
     const pids = [mirror.pid, ...run.session.localClusters.flatMap((cluster) => cluster.pids)]
     const readCompiling = () => pids.reduce((sum, pid) => sum + compilerSeconds(pid), 0)
     const [startedAtMs, before] = [performance.now(), readCompiling()]
-    const samples = await sampleBacklog(run.session, targetOf(run), mirror, records, limitMs)
+    const samples = await sampleBacklog(run.session, targetOf(run), [mirror], records, limitMs)
     const compilerCores = (readCompiling() - before) * 1000 / (performance.now() - startedAtMs)
     const first = samples.find(({ offsets }) => offsets > 0)
     const last = samples.find(({ offsets }) => offsets === samples.at(-1)?.offsets)
@@ -129,7 +133,7 @@ export const measureBacklog = (
   sent: ReadonlyArray<Digest>
 ): Promise<Throughput> =>
   withMirror(run, async (mirror) => {
-    const samples = await sampleBacklog(run.session, targetOf(run), mirror, records)
+    const samples = await sampleBacklog(run.session, targetOf(run), [mirror], records)
     const figures = { ...computeThroughput(samples, records * valueBytes), peakMb: peakMb(mirror.pid) }
     assertSameRecords(sent, await readTarget(run, mirror))
     return figures

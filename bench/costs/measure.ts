@@ -8,8 +8,8 @@ import { until } from "../../test/kit/until.ts"
 import { computeThroughput, RunTooShort } from "../figures.ts"
 import type { Program } from "../peers/peer.ts"
 import { peakMb, resetPeak } from "../proc.ts"
-import { type Backlogged, sampleBacklog } from "../run.ts"
-import type { Child, Session } from "../session.ts"
+import { type Backlogged, type MirrorProcess, sampleBacklog } from "../run.ts"
+import type { Session } from "../session.ts"
 import { SCHEMAS } from "../transforms/formats.ts"
 import { createTopics, deleteNamed } from "../topics.ts"
 import type { Row, Settings } from "./rows.ts"
@@ -18,8 +18,9 @@ import { cleanSource, KEPT_EVERY, type Source } from "./sources.ts"
 /** The speeds are NaN if a run has ended too soon to measure them. */
 export interface Figures {
   readonly recordsPerSecond: number
-  /** The CPU time of the mirror's process for each record. */
+  /** The CPU time of the mirror's processes for each record. */
   readonly micros: number
+  /** Of the largest process. */
   readonly peakMb: number
 }
 
@@ -65,17 +66,18 @@ const checkMask = (run: Run): void => {
   }
 }
 
-const measureBacklog = async (run: Run, mirror: Pick<Child, "output" | "pid" | "running">): Promise<Figures> => {
+const measureBacklog = async (run: Run, processes: ReadonlyArray<MirrorProcess>): Promise<Figures> => {
   const copies = countCopies(run)
-  const samples = await sampleBacklog(run.session, findTarget(run), mirror, copies)
+  const samples = await sampleBacklog(run.session, findTarget(run), processes, copies)
+  const peak = Math.max(...processes.map(({ pid }) => peakMb(pid)))
   if (run.row.arrives !== "dead letters") checkMask(run)
   try {
     // With a thousand bytes for each record, seconds for each gigabyte are microseconds for each record.
     const { cpuSecondsPerGb, mbPerSecond } = computeThroughput(samples, 1_000 * copies)
-    return { recordsPerSecond: 1_000 * mbPerSecond, micros: cpuSecondsPerGb, peakMb: peakMb(mirror.pid) }
+    return { recordsPerSecond: 1_000 * mbPerSecond, micros: cpuSecondsPerGb, peakMb: peak }
   } catch (error) {
     if (!(error instanceof RunTooShort)) throw error
-    return { recordsPerSecond: NaN, micros: NaN, peakMb: peakMb(mirror.pid) }
+    return { recordsPerSecond: NaN, micros: NaN, peakMb: peak }
   }
 }
 
@@ -91,7 +93,7 @@ const measureMirrorMaker = async (run: Run): Promise<Figures> => {
   } as const
   const mirror = await run.mirrorMaker().start(job)
   resetPeak(mirror.pid)
-  return await measureBacklog(run, mirror).finally(mirror.stop)
+  return await measureBacklog(run, [mirror]).finally(mirror.stop)
 }
 
 const writeFile = (run: Run, settings: Settings | undefined, registries: ReadonlyArray<string> = []): string => {
@@ -144,13 +146,15 @@ const measureFlow = async (run: Run): Promise<Figures> => {
   const registries = await startRegistries(run)
   const file = writeFile(run, row.settings, registries.map(({ url }) => url))
   const env = { NODE_OPTIONS: listProfileOptions(run) }
-  const mirror = row.program === "library"
-    ? session.spawn(process.execPath, [join(checkout, "bench/costs/library.ts"), file], env)
-    : session.spawn(join(checkout, "bin/onceover"), ["run", file], env)
+  const start = () =>
+    row.program === "library"
+      ? session.spawn(process.execPath, [join(checkout, "bench/costs/library.ts"), file], env)
+      : session.spawn(join(checkout, "bin/onceover"), ["run", file], env)
+  const processes = Array.from({ length: row.processes ?? 1 }, start)
   try {
-    return await measureBacklog(run, mirror)
+    return await measureBacklog(run, processes)
   } finally {
-    await mirror.stop("SIGTERM")
+    await Promise.all(processes.map((one) => one.stop("SIGTERM")))
     await Promise.all(registries.map((registry) => registry.stop()))
   }
 }

@@ -13,6 +13,8 @@ export interface Row {
   readonly settings?: Settings
   /** The process runs this many flows, which all mirror the source. */
   readonly flows?: number
+  /** This many processes run the flows. */
+  readonly processes?: number
   /** Where the records arrive, if not in the topic that the default replication policy names. */
   readonly arrives?: "routed" | "same name" | "dead letters"
   /** Default: as many as the source has. */
@@ -98,6 +100,12 @@ const FIELDS: Readonly<Record<string, Row>> = {
   ...makeFormatRows("json-schema", { format: "json-schema", schemaId: 7 }),
   ...makeFormatRows("avro", { format: "avro", schemaId: 7 }),
   ...makeFormatRows("protobuf", { format: "protobuf", schemaId: 7 })
+}
+
+const DEPLOYMENTS: Readonly<Record<string, Row>> = {
+  "header-library": { program: "library", settings: INSERT, baseline: "header" },
+  "mask-library": { program: "library", settings: MASK, isMasked: true, baseline: "header-library" },
+  "mask-2-processes": { processes: 2, settings: MASK, isMasked: true, baseline: "mask" }
 }
 
 const OWN_CODE: Readonly<Record<string, Row>> = {
@@ -208,6 +216,7 @@ const ENLARGED: Readonly<Record<string, Row>> = Object.fromEntries(
 const BY_KIND: Readonly<Record<string, Readonly<Record<string, Row>>>> = {
   "built-in": BUILT_IN,
   fields: FIELDS,
+  deployments: DEPLOYMENTS,
   "own-code": OWN_CODE,
   features: FEATURES,
   commands: COMMANDS,
@@ -223,6 +232,7 @@ export const GROUPS: Readonly<Record<string, ReadonlyArray<string>>> = {
   ...Object.fromEntries(Object.entries(BY_KIND).map(([group, rows]) => [group, Object.keys(rows)])),
   published: [
     ["copy", "header", "mask", "mask-keep", "module", "async", "effect", "mm2-mask", "compacted"],
+    ["mask-json", "mask-avro", "mask-protobuf", "field-json", "key-3", "key-48", "mask-2-processes"],
     ["verify-100k-keys", "verify-1m-keys", "partitions", "flows", "promote-huge"]
   ].flat()
 }
