@@ -19,22 +19,23 @@ export const withContent = (
 ): MirrorRecord => ({ ...record, key, value, headers })
 
 /** Counts the paths that `rules` match while `read` reads a record's value. A record for which it throws counts for nothing. */
-export const countMatches = <A>(
-  rules: FieldRules,
-  findMatches: (topic: string) => TopicMatches,
-  read: (record: MirrorRecord, value: Buffer) => A
-) =>
-(record: MirrorRecord, value: Buffer): A => {
-  const matches = rules.observer = findMatches(record.topic)
-  try {
-    const result = read(record, value)
-    matches.endRecord()
-    return result
-  } catch (error) {
-    matches.discardRecord()
-    throw error
+export const countMatches =
+  <A>(
+    rules: FieldRules,
+    findMatches: (topic: string) => TopicMatches,
+    read: (record: MirrorRecord, value: Buffer) => A
+  ) =>
+  (record: MirrorRecord, value: Buffer): A => {
+    const matches = rules.observer = findMatches(record.topic)
+    try {
+      const result = read(record, value)
+      matches.endRecord()
+      return result
+    } catch (error) {
+      matches.discardRecord()
+      throw error
+    }
   }
-}
 
 /** Calls `read` again when the schema that it needs has been looked up. Until it has its schemas, it must change nothing. */
 export const waitForSchemas = <A>(read: (record: MirrorRecord) => A | Promise<A>) => {
