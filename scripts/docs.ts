@@ -1,6 +1,8 @@
-/** `npm run docs`: writes the generated pages and the README's chart. Tests fail if they are out of date. */
-import { mkdirSync, writeFileSync } from "node:fs"
+/** `npm run docs`: writes the generated pages, the README's chart and the codes in the alert rules. Tests fail if they are out of date. */
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs"
 import { publishFigures } from "../bench/publish.ts"
+import { writeChartRules } from "./deployManifests.ts"
+import { updateAlertCodes } from "./docs/alertCodes.ts"
 import { configurationReference } from "./docs/configReference.ts"
 import { renderConfigSchema } from "./docs/configSchema.ts"
 import { findingsReference } from "./docs/findingsReference.ts"
@@ -13,3 +15,7 @@ writeFileSync(new URL("../onceover.schema.json", import.meta.url), renderConfigS
 writeFileSync(new URL("findings.md", folder), findingsReference())
 writeFileSync(new URL("metrics.md", folder), metricsReference())
 publishFigures((page) => page)
+
+const rules = new URL("../deploy/prometheus/rules.yaml", import.meta.url)
+writeFileSync(rules, updateAlertCodes(readFileSync(rules, "utf8")))
+writeChartRules()

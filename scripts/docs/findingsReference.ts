@@ -15,11 +15,13 @@ The *primary* is the cluster that the applications use, and the *standby* has th
 and the other cluster is the *old primary*. A *stranded* record is one that the old primary has, but that was never mirrored.
 [Design](../design/architecture.md#terms) explains the other terms.
 
+The screens, JSON and the metrics all use these words for the severity.
+
 | severity | meaning | \`promote\` and \`reverse\` |
 | --- | --- | --- |
-| problem | An application will skip or lose data. | They stop. |
-| risk | An application may skip data, will read records again or will be locked out, or a check was not possible. | They stop. With \`failover.strict: false\`, they only warn. |
-| warning | An application may notice a difference that follows from the file, a retention or a team's own act. It needs no attention, and raises no alert. | They warn, and go on. |
+| problem | Records do not arrive, or an application will skip or lose data. | They stop. |
+| risk | An application may skip data, will read records again or will be locked out, or a check was not possible. | They stop. With \`failover.strict: false\`, they report it, and go on. |
+| warning | An application may notice a difference that follows from the file, a retention or a team's own act. It needs no attention, and raises no alert. | They report it, and go on. |
 | note | It is information that you may want to act on. | They go on. |
 
 To make a command go on despite a finding, pass \`--allow CODE\`. That accepts all findings with the code, and the report still lists them.

@@ -1,12 +1,16 @@
 /** What all findings of one code have in common. Other code reads these properties, and keeps no list of codes. */
 
 /**
- * - problem: an application will skip or lose data. It stops `promote` and `reverse`.
+ * The screens, JSON, the metrics and the manual all use these words, the most severe first. Whether a finding stops a command is its
+ * `outcome`, which never changes its word.
+ *
+ * - problem: records do not arrive, or an application will skip or lose data. It stops `promote` and `reverse`.
  * - risk: it may, or will reread or be locked out, or the check was not possible. It stops them under `failover.strict`.
  * - warning: it follows from what the file or a user has chosen. It stops nothing, raises no alert and makes no headline.
  * - note: worth knowing. It stops nothing.
  */
-export type Severity = "problem" | "risk" | "warning" | "note"
+export const SEVERITIES = ["problem", "risk", "warning", "note"] as const
+export type Severity = (typeof SEVERITIES)[number]
 
 /** A definition takes these from one of the kinds in kinds.ts, which says what each kind means. */
 export interface FindingTraits {

@@ -17,7 +17,7 @@ import { ALL_OPTION, FLOW_OPTION, JSON_OPTION, type Options, parseFile, reject }
 import { type CommandIo, defineCommand, EXIT_OK, loadFile, printResult, runReporter } from "./command.ts"
 import { type Detail, layOutReport, shortenLines, takeShown } from "./detail.ts"
 import { renderReadiness } from "./failoverLines.ts"
-import { pointToReference, renderFindings } from "./findingLines.ts"
+import { countStopping, pointToReference, renderFindings } from "./findingLines.ts"
 import { guaranteeLines } from "./guaranteeLines.ts"
 import { indent, table } from "./table.ts"
 import { listStopping } from "../flow/findings/policy.ts"
@@ -156,10 +156,10 @@ const summarize = ({ flows, ok }: CheckReport, detail: Detail): string => {
   if (!flows.some(({ enabled }) => enabled)) return "No flow is enabled, so run would not start."
   if (!ok) return `Not every flow would run. Fix the problems ${detail === "brief" ? "below" : "above"}.`
   const verdict = flows.every(({ enabled }) => enabled) ? "Every flow would run." : "Every enabled flow would run."
-  const isHeldUp = flows.some(({ findingDetails = [] }) => findingDetails.some(({ outcome }) => outcome === "stops"))
-  if (isHeldUp) return `${verdict} A failover would stop for the problems ${detail === "brief" ? "below" : "above"}.`
+  const stopping = countStopping(flows)
+  if (stopping !== "") return `${verdict} A failover would stop for ${stopping} ${detail === "brief" ? "below" : "above"}.`
   return detail === "brief"
-    ? `${verdict}\nRead any warnings below. If the service is not running yet, start it with onceover run.`
+    ? `${verdict}\nRead any findings below. If the service is not running yet, start it with onceover run.`
     : verdict
 }
 

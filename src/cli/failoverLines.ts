@@ -4,7 +4,8 @@ import type { ClusterAliases } from "../flow/findings/grouping.ts"
 import type { FailoverStatus } from "../metrics/failoverStatus.ts"
 import { pluralize } from "../util/plural.ts"
 import type { Detail } from "./detail.ts"
-import { renderFindings, type ShownFinding } from "./findingLines.ts"
+import { countBySeverity } from "../flow/findings/policy.ts"
+import { countStopping, renderFindings, type ShownFinding } from "./findingLines.ts"
 import { indent } from "./table.ts"
 
 const countMoved = (items: ReadonlyArray<{ readonly moved: boolean }>, noun: string): string =>
@@ -14,16 +15,11 @@ const countMoved = (items: ReadonlyArray<{ readonly moved: boolean }>, noun: str
 export const describeMoved = ({ groups, topics }: Pick<FailoverStatus, "groups" | "topics">): string =>
   `${countMoved(topics, "topic")}, ${countMoved(groups, "group")}`
 
-/** Problems and risks. */
-export const countOpenFindings = (findings: ReadonlyArray<ShownFinding>): number =>
-  findings.filter(({ severity }) => severity !== "note").length
-
 const describeReadiness = (findings: ReadonlyArray<ShownFinding>): string => {
-  const open = countOpenFindings(findings)
-  const stopping = findings.filter(({ outcome }) => outcome === "stops").length
-  if (stopping > 0) return `NOT ready: ${pluralize(stopping, "problem")}`
+  const [open, stopping] = [countBySeverity(findings), countStopping([{ findingDetails: findings }])]
+  if (stopping !== "") return `NOT ready: ${stopping}`
   const state = findings.flatMap(({ code }) => findDefinition(code)?.readiness ?? [])[0] ?? "ready"
-  return open === 0 ? state : `${state}, with ${pluralize(open, "warning")}`
+  return open === "" ? state : `${state}, with ${open}`
 }
 
 export const renderReadiness = (

@@ -2,6 +2,8 @@
 import { findDefinition } from "../catalog/catalog.ts"
 import {
   adviseOnAllow,
+  compareSeverity,
+  countBySeverity,
   describeAcceptance,
   describeJudged,
   type FindingUse,
@@ -29,14 +31,8 @@ import { groupBy } from "../util/groupBy.ts"
 /** The code is any string, because `status` may read a newer service's findings. */
 export type ShownFinding = Omit<JudgedFinding, "code"> & { readonly code: string }
 
-const LABELS = ["problem", "warning", "note"] as const
-
 export const SHOWN_PER_CODE = 2
 export const SHOWN_WARNINGS = 10
-
-/** Whatever stops the command is a problem, also a risk under `failover.strict`. */
-const toLabel = ({ outcome, severity }: ShownFinding): (typeof LABELS)[number] =>
-  outcome === "stops" ? "problem" : severity === "note" ? "note" : "warning"
 
 export const renderRemedyLine = ({ kind, text }: RemedyLine): string => kind === "command" ? indent(text) : text
 
@@ -49,8 +45,8 @@ export const renderAdvice = (advice: Advice): string => renderAdviceStatus(toAdv
 const renderFinding = (finding: ShownFinding, use: FindingUse): string => {
   const { code, outcome, remedies } = finding
   const hasNothingToSetApart = outcome === "allowed" || (remedies.length <= 1 && remedies[0]?.command === undefined)
-  if (hasNothingToSetApart) return `${toLabel(finding)}: [${code}] ${describeJudged(finding, use)}`
-  return [`${toLabel(finding)}: ${renderAdvice(finding)}`, ...adviseOnAllow(finding, use).map(indent)].join("\n")
+  if (hasNothingToSetApart) return `${finding.severity}: [${code}] ${describeJudged(finding, use)}`
+  return [`${finding.severity}: ${renderAdvice(finding)}`, ...adviseOnAllow(finding, use).map(indent)].join("\n")
 }
 
 const describeHidden = (count: number, code: string): ReadonlyArray<string> =>
@@ -63,7 +59,7 @@ const describeGroup = (
   aliases: ClusterAliases | null
 ): ReadonlyArray<string> => {
   const [first] = group
-  const start = `${toLabel(first)}: [${first.code}]`
+  const start = `${first.severity}: [${first.code}]`
   const explanation = aliases && explainGroup(group, aliases)
   if (explanation === null) {
     const shown = takeShown(group, detail, SHOWN_PER_CODE)
@@ -105,7 +101,7 @@ const renderStanding = (
   if (detail === "full") return shown.map((finding) => renderFinding(finding, use))
   const rest = findings.length - shown.length
   return findings.length === 0 ? [] : [
-    ...shown.map(({ code, message }) => `warning: [${code}] ${message}`),
+    ...shown.map(({ code, message, severity }) => `${severity}: [${code}] ${message}`),
     indent(rest === 0 ? "(--all prints the remedies)" : describeRest(rest, "more that are no larger"))
   ]
 }
@@ -125,8 +121,13 @@ const renderByCode = (
     ]
   })
 
+const isStopping = ({ outcome }: ShownFinding): boolean => outcome === "stops"
+
+const compareUrgency = (a: ShownFinding, b: ShownFinding): number =>
+  Number(isStopping(b)) - Number(isStopping(a)) || compareSeverity(a, b)
+
 /**
- * One entry for each cause, the most severe first, and of each code the largest. A brief report shows every code, but only a few causes of each. `aliases` is
+ * One entry for each cause, those that stop the command first, then the most severe, and of each code the largest. A brief report shows every code, but only a few causes of each. `aliases` is
  * null if the findings are about both directions.
  */
 export const renderFindings = (
@@ -135,10 +136,9 @@ export const renderFindings = (
   use: FindingUse,
   aliases: ClusterAliases | null
 ): ReadonlyArray<string> =>
-  LABELS.flatMap((label) => {
-    const ofLabel = findings.filter((finding) => toLabel(finding) === label)
+  groupBy(findings.toSorted(compareUrgency), (finding) => `${isStopping(finding)} ${finding.severity}`).flatMap((alike) => {
     const { others = [], standing = [] } = Object.groupBy(
-      ofLabel,
+      alike,
       (finding) => isStanding(finding) ? "standing" : "others"
     )
     return [...renderByCode(others, detail, use, aliases), ...renderStanding(standing, detail, use)]
@@ -146,10 +146,14 @@ export const renderFindings = (
 
 type JudgedFlow = ClusterAliases & { readonly findingDetails: ReadonlyArray<ShownFinding> }
 
+/** "1 problem and 2 risks" */
+export const countStopping = (flows: ReadonlyArray<Partial<Pick<JudgedFlow, "findingDetails">>>): string =>
+  countBySeverity(flows.flatMap(({ findingDetails = [] }) => findingDetails.filter(isStopping)))
+
 /** The line below a brief report's verdict that says in words what stops the command. There is none if nothing does. */
 export const nameProblems = (flows: ReadonlyArray<JudgedFlow>): ReadonlyArray<string> => {
   const headlines = flows.flatMap((flow) => {
-    const stopping = flow.findingDetails.filter(({ outcome }) => outcome === "stops")
+    const stopping = flow.findingDetails.filter(isStopping)
     return groupBy(stopping, ({ code, subject }) => `${code} ${subject.kind}`).map((same) => makeHeadline(same, flow))
   })
   return headlines.length === 0 ? [] : [`Why: ${listFirst([...new Set(headlines)], 2, "; ")}.`]

@@ -11,8 +11,8 @@ import { listFirst } from "../util/text.ts"
 import { ALL_OPTION, ALLOW_OPTION, FLOW_OPTION, JSON_OPTION, type Options, reject, TOPICS_OPTION } from "./arguments.ts"
 import { defineReportCommand, printError } from "./command.ts"
 import { type Detail, layOutReport, listNames, takeShown } from "./detail.ts"
-import { countOpenFindings } from "./failoverLines.ts"
-import { nameProblems, pointToReference, renderFindings, type ShownFinding } from "./findingLines.ts"
+import { countBySeverity } from "../flow/findings/policy.ts"
+import { countStopping, nameProblems, pointToReference, renderFindings, type ShownFinding } from "./findingLines.ts"
 import { indent, table } from "./table.ts"
 import { renderVerify } from "./verifyCommand.ts"
 import { listStopping } from "../flow/findings/policy.ts"
@@ -209,15 +209,15 @@ const formatFlow = (flow: PromotedFlow, report: PromoteReport, detail: Detail): 
 
 /** What is true now, and what to do next. */
 const formatSummary = ({ dryRun, flows, force, ok }: PromoteReport, detail: Detail): string => {
-  const warnings = countOpenFindings(flows.flatMap(({ findingDetails }) => findingDetails))
-  if (dryRun && ok && (force || warnings > 0)) {
+  if (dryRun) {
     const who = force ? "--force" : "The command"
-    return `Dry run: nothing was changed. ${who} would promote despite ${pluralize(warnings, "warning")}.`
+    const open = countBySeverity(flows.flatMap(({ findingDetails }) => findingDetails))
+    if (!ok) return `Dry run: nothing was changed. ${who} would stop for ${countStopping(flows)}.`
+    return `Dry run: nothing was changed. ${who} would promote${open === "" ? "" : ` despite ${open}`}.`
   }
-  if (dryRun) return `Dry run: nothing was changed. ${ok ? "No" : "A"} problem was found.`
   const promoted = flows.filter(isDone)
   const targets = [...new Set(promoted.map((flow) => `"${destinationOf(flow)}"`))].join(", ")
-  const next = `Fix the problems ${detail === "brief" ? "below" : "above"}, and run promote again.`
+  const next = `Follow the remedies ${detail === "brief" ? "below" : "above"}, and run promote again.`
   if (promoted.length === 0) {
     const moved = flows.some(({ groupsMoved }) => groupsMoved)
       ? "Only the listed groups were moved"

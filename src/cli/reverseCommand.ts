@@ -11,7 +11,7 @@ import { sum } from "../util/sum.ts"
 import { ALL_OPTION, ALLOW_OPTION, FLOW_OPTION, JSON_OPTION, TOPICS_OPTION } from "./arguments.ts"
 import { defineReportCommand, printError } from "./command.ts"
 import { type Detail, layOutReport, listNames, takeShown } from "./detail.ts"
-import { nameProblems, pointToReference, renderAdvice, renderFindings, type ShownFinding } from "./findingLines.ts"
+import { countStopping, nameProblems, pointToReference, renderAdvice, renderFindings, type ShownFinding } from "./findingLines.ts"
 import { indent, table } from "./table.ts"
 import { listStopping } from "../flow/findings/policy.ts"
 
@@ -79,8 +79,9 @@ const formatFlow = (flow: ReversedFlow, report: ReverseReport, detail: Detail): 
 
 const formatSummary = (report: ReverseReport): string => {
   const { dryRun, flows, next, ok } = report
-  if (dryRun) return `Dry run: nothing was changed. ${ok ? "No" : "A"} problem was found.`
-  if (!ok) return "NOT reversed. The clients stay where they are. Fix the problems, and run reverse again."
+  const forecast = ok ? "would reverse" : `would stop for ${countStopping(flows)}`
+  if (dryRun) return `Dry run: nothing was changed. The command ${forecast}.`
+  if (!ok) return "NOT reversed. The clients stay where they are. Follow the remedies, and run reverse again."
   const done = flows.every(({ repeated, reversed }) => repeated || !reversed) ? "Nothing was changed." : "Reversed."
   const rest = flows.flatMap(({ findingDetails }) => findingDetails).filter((one) => isInVerdict(report, one))
   if (rest.length > 0) {

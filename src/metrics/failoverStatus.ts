@@ -1,5 +1,6 @@
 /** The part of /status that says whether a flow could fail over, and how far its clients have moved. It is public API. */
 import { Schema } from "effect"
+import { SEVERITIES } from "../catalog/definition.ts"
 
 const Names = Schema.Array(Schema.String)
 
@@ -52,7 +53,7 @@ export type FindingCause = typeof FindingCause.Type
 /** A finding as the commands' `--json` has it in `findingDetails`, with its remedies laid out. */
 export const FindingStatus = Schema.Struct({
   code: Schema.String,
-  severity: Schema.Literals(["problem", "risk", "warning", "note"]),
+  severity: Schema.Literals(SEVERITIES),
   subject: Schema.Struct({ kind: Schema.Literals(["flow", "topic", "group", "principal"]), name: Schema.String }),
   message: Schema.String,
   records: Schema.NullOr(Schema.Number),

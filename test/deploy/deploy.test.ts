@@ -11,6 +11,7 @@ import { CATALOG, FINDING_CODES } from "../../src/catalog/catalog.ts"
 import { parseCommandLine } from "../../src/cli/commandLine.ts"
 import { SHUTDOWN_TIMEOUT_MS } from "../../src/config/flowSettings.ts"
 import { type Instrument, INSTRUMENTS } from "../../src/metrics/instruments.ts"
+import { updateAlertCodes } from "../../scripts/docs/alertCodes.ts"
 import { metricsReference } from "../../scripts/docs/metricsReference.ts"
 import { loadText } from "../kit/configFile.ts"
 import { projectRoot } from "../kit/paths.ts"
@@ -140,6 +141,11 @@ describe("the alerts and the dashboard", () => {
     assert.sameMembers(listLeftOut("OnceoverFailoverRisk"), silent)
     assert.sameMembers(listLeftOut("OnceoverFinding"), silent.filter((code) => !CATALOG[code].isForFailover))
     assert.sameMembers(listLeftOut("OnceoverCannotFailOver"), FINDING_CODES.filter((code) => CATALOG[code].leavesReady))
+  })
+
+  it("have the lists of codes that npm run docs generates", () => {
+    const text = read("prometheus/rules.yaml")
+    assert.strictEqual(updateAlertCodes(text.replaceAll(/code!~"[^"]*"/g, 'code!~"outdated"')), text)
   })
 
   it("are the same in the chart", () => {

@@ -114,7 +114,7 @@ const move = Effect.fnUntraced(function*(site: Site) {
     checkCode: check.code,
     guarantee: status?.flows[0]?.guarantee?.effective,
     isCopied: isCopied(site),
-    stops: [...new Set(first.out.matchAll(/problem: \[([\w-]+)]/g).map(([, code]) => code!))],
+    stops: [...new Set(first.out.matchAll(/(?:problem|risk): \[([\w-]+)]/g).map(([, code]) => code!))],
     promoteCode: last.code,
     isGroupMoved: readUnconsumed(west) === readUnconsumed(east),
     hasAccess: hasAccess(site)

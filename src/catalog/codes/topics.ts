@@ -41,7 +41,16 @@ export const TOPIC_FINDINGS = {
     headline: ({ target, topics }) => `the copy of ${topics} on "${target}" differs from the original`,
     remedy: KEEP_COPY,
     about:
-      "The comparison found lost, duplicated, altered or foreign records on the target. `verify` lists them. To get an exact copy, [replace it](../guides/operating.md#replace-a-damaged-copy). Without a comparison, `check` and the service report it for a target topic that was recreated or renamed. To accept that, set `on.target.recreated` or `on.target.renamed` to `continue`. After a renaming, you can also restore the name, or replay the topic."
+      "The comparison found lost, duplicated, altered or foreign records on the target. `verify` lists them. To get an exact copy, [replace it](../guides/operating.md#replace-a-damaged-copy)."
+  },
+  "copy-incomplete": {
+    ...DAMAGE,
+    severity: "problem",
+    accept: { flag: true, file: "missing-records" },
+    headline: ({ target, topics }) => `the copy of ${topics} on "${target}" lacks its earlier records`,
+    remedy: KEEP_COPY,
+    about:
+      "A target topic was recreated or renamed, and lacks the records that were mirrored before. [Replace it](../guides/operating.md#replace-a-damaged-copy), or accept that by setting `on.target.recreated` or `on.target.renamed` to `continue`. After a renaming, you can also restore the name, or replay the topic. The comparison of `promote` reports the missing records as `differences`."
   },
   "not-compared": {
     ...UNREAD,

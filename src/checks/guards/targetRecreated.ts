@@ -128,7 +128,7 @@ const describeRecreated = (
     ...flow.onTargetRecreated === "continue" ? [] : [accept],
     ...readCommands(controlLog.cached()).may("replays", source) ? [replay] : []
   ]
-  return makeFinding("differences", aboutTopic(source), message, { remedies })
+  return makeFinding("copy-incomplete", aboutTopic(source), message, { remedies })
 }
 
 /**

@@ -259,7 +259,7 @@ export class RenameDetector {
     const remedies = flow.onTargetRenamed === "continue"
       ? [{ text: "on.target.renamed accepts it" }]
       : [{ text: "Restore the old names, or set on.target.renamed: continue" }, ...inOrder(...replays)]
-    return [makeFinding("differences", aboutFlow(flow.name), message, { remedies })]
+    return [makeFinding("copy-incomplete", aboutFlow(flow.name), message, { remedies })]
   }
 
   #describe(facts: RenameFacts): GuardResult {
@@ -269,7 +269,7 @@ export class RenameDetector {
     const message =
       `target topic names have changed; could not check whether the new topics lack records: ${this.#failure}. The flow retries the check`
     const remedies = [{ text: "To accept any result, set on.target.renamed: continue" }]
-    return { findings: [...findings, makeFinding("differences", aboutFlow(facts.flow.name), message, { remedies })] }
+    return { findings: [...findings, makeFinding("copy-incomplete", aboutFlow(facts.flow.name), message, { remedies })] }
   }
 
   check(

@@ -1,7 +1,8 @@
 /** Decides which findings stop a command. Pure. */
 import { isAccepted } from "../../config/acceptedFindings.ts"
 import { CATALOG } from "../../catalog/catalog.ts"
-import type { Severity } from "../../catalog/definition.ts"
+import { SEVERITIES } from "../../catalog/definition.ts"
+import { pluralize } from "../../util/plural.ts"
 import { describeFinding, type Finding } from "./finding.ts"
 
 export interface FindingPolicy {
@@ -44,11 +45,16 @@ const judge = (
   return { ...finding, outcome: stops ? "stops" : "reported", allow: isAcceptable ? code : null }
 }
 
-const RANKS: Readonly<Record<Severity, number>> = { problem: 0, risk: 1, warning: 2, note: 3 }
-
 /** The most severe first. */
 export const compareSeverity = (a: Pick<Finding, "severity">, b: Pick<Finding, "severity">): number =>
-  RANKS[a.severity] - RANKS[b.severity]
+  SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity)
+
+/** "1 problem and 2 risks". Notes are not counted, and without other findings it is empty. */
+export const countBySeverity = (findings: ReadonlyArray<Pick<Finding, "severity">>): string => {
+  const open = Map.groupBy(findings.toSorted(compareSeverity), ({ severity }) => severity)
+  open.delete("note")
+  return new Intl.ListFormat("en-GB").format(open.entries().map(([word, { length }]) => pluralize(length, word)))
+}
 
 const compareText = (a: string, b: string): number => Number(a > b) - Number(a < b)
 

@@ -94,6 +94,7 @@ const EVIDENCE: Partial<Record<FindingCode, (oracle: Oracle, claim: Claim) => bo
   "backlog": isStopped,
   "records-past-cut": ({ isSettled, states }) => states.includes("promoted") && !isSettled,
   "differences": hasDifferences,
+  "copy-incomplete": hasDifferences,
   "not-compared": (oracle, { message }) =>
     message.includes("a replay of the partition has not started")
       ? oracle.mayAwaitReplay

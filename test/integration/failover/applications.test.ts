@@ -129,7 +129,7 @@ it("moves Streams and Connect to west and back exactly, and by force without ski
     assert.match(report, new RegExp(`3 groups .*: ${GROUPS.join(", ")}\n`))
     const withoutPurges = PURGED_BY_STREAMS.reduce((text, warning) => text.replaceAll(warning, ""), report)
     // A forced promotion always warns that it could not list the source.
-    assert.notMatch(withoutPurges, /warning: (?!\[source-not-read\])|left behind/, report)
+    assert.notMatch(withoutPurges, /(?:problem|risk|warning): (?!\[source-not-read\])|left behind/, report)
     assert.include(report, "state.dir")
   }
 

@@ -104,7 +104,7 @@ it("moves a chain of three applications and two more groups, and each processes 
     await next.start(west)
     moved.push(next)
     plan = await paste(`onceover plan ${file}`)
-    assert.notMatch(plan, /problem:|warning:/, plan)
+    assert.notMatch(plan, /problem:|risk:|warning:/, plan)
     await awaitProgress(all)
   }
   assert.sameOrderedMembers(moved, [mailer, audit, billing, search, shop])

@@ -23,8 +23,8 @@ it("shows every kind of finding, the most severe first, and counts the rest of e
   ])
   assert.deepStrictEqual(renderFindings(findings, "brief", "own", null), [
     "problem: [step-failed] west is down",
-    "warning: [not-checked] t0 was not read",
-    "warning: [not-checked] t1 was not read",
+    "risk: [not-checked] t0 was not read",
+    "risk: [not-checked] t1 was not read",
     "  and 148 more findings of the kind not-checked (--all lists them)"
   ])
   assert.lengthOf(renderFindings(findings, "full", "own", null), 151)

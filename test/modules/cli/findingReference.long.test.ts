@@ -13,7 +13,7 @@ const REFERENCE = "docs/reference/findings.md"
 const read = (path: string): string => readFileSync(join(projectRoot, path), "utf8")
 
 const assertPointsToReference = (report: string): void => {
-  const findings = report.split("\n").filter((line) => /^ *(problem|warning|note): /.test(line))
+  const findings = report.split("\n").filter((line) => /^ *(problem|risk|warning|note): /.test(line))
   assert.isNotEmpty(findings, report)
   for (const line of findings) assert.include(read(REFERENCE), `\n## ${/: \[([a-z-]+)\] /.exec(line)?.[1]}\n`, line)
   assert.lengthOf(report.split(REFERENCE_HINT), 2, report)

@@ -168,7 +168,7 @@ describe("onceover init", () => {
       const out = newPath()
       yield* world.init(out, "migration")
       world.east.createTopic("_schemas")
-      assert.include((yield* runCommand("check", out)).printed, "problem: [schemas-not-mirrored]")
+      assert.include((yield* runCommand("check", out)).printed, "risk: [schemas-not-mirrored]")
       yield* mirror(out)
       const refused = yield* runCommand("promote", out)
       assert.strictEqual(refused.code, 1)

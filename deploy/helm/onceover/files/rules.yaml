@@ -231,6 +231,7 @@ groups:
 
       # One alert for each code, so that silencing one cause hides no other.
       # Risks count as they do under failover.strict. The codes that are left out never make a flow not ready.
+      # npm run docs generates that list, and the one of the next alert.
       - alert: OnceoverCannotFailOver
         expr: |
           max by (flow, code) (
@@ -251,7 +252,7 @@ groups:
       # The risks that the alert above does not report. The one that is left out needs no attention before a failover.
       - alert: OnceoverFailoverRisk
         expr: |
-          max by (flow, code) (onceover_failover_findings{severity="risk", code!="clients-unknown"}) > 0
+          max by (flow, code) (onceover_failover_findings{severity="risk", code!~"clients-unknown"}) > 0
             unless on (flow, code) ALERTS{alertname="OnceoverCannotFailOver",alertstate="firing"}
             unless on (flow) onceover:site
             unless on (flow) onceover:outage_or_login

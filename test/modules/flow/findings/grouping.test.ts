@@ -47,8 +47,8 @@ it("prints the remedies once, and only the safest for all topics", () => {
     ["a", "b"].map((topic) => report(topic, "resume", "reverse"))
   )
   assert.deepStrictEqual(renderFindings(findings, "brief", "own", ALIASES), [
-    "problem: [topic-stranded] a is late",
-    "problem: [topic-stranded] b is late",
+    "risk: [topic-stranded] a is late",
+    "risk: [topic-stranded] b is late",
     "  Option 1: To resume, run:",
     "    onceover resume /f --topic a --topic b",
     "  Option 2: To reverse, run:",

@@ -90,10 +90,10 @@ describe.each(["share", "consumer"])("a damaged copy (%s)", (mode) => {
         }
         west.remove("orders")
         east.write("orders", "ij")
-        const { findings } = yield* awaitVerdict(false, (flow) => listCodes(flow.failover).includes("differences"))
+        const { findings } = yield* awaitVerdict(false, (flow) => listCodes(flow.failover).includes("copy-incomplete"))
         assert.strictEqual(west.read("orders"), "ij")
         assert.notInclude(findings.map(({ code }) => code), "records-on-standby")
-        return findings.find(({ code }) => code === "differences")!
+        return findings.find(({ code }) => code === "copy-incomplete")!
       }))
       assert.notInclude(listCodes(yield* run("check")), "records-on-standby")
       // The deleted topic had copies at these offsets.
