@@ -49,3 +49,11 @@ export const isAboutService = (code: string): boolean => {
   const kind = findDefinition(code)?.kind
   return kind === "service" || kind === "stall"
 }
+
+export const stallsTopic = ({ code }: { readonly code: string }): boolean => findDefinition(code)?.stallsTopic === true
+
+export const endsWithRefresh = ({ code }: { readonly code: FindingCode }): boolean =>
+  CATALOG[code].endsWithRefresh === true
+
+export const isRemeasured = ({ code }: { readonly code: string }): boolean =>
+  findDefinition(code)?.isRemeasured === true

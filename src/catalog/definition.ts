@@ -51,6 +51,8 @@ export interface Acceptance<Code> {
   readonly file: "topic" | "group" | "principal" | "missing-records" | false
   /** The finding always has this NAME, whatever the flow selects. */
   readonly onlyName?: string
+  /** Its NAME is a group that `groups.exclude` leaves out. Every other entry names a selected group. */
+  readonly isForExcluded?: true
   /** Other names for the same cause, whose entries in `failover.accept` also cover this code. */
   readonly synonyms?: ReadonlyArray<Code>
 }
@@ -120,7 +122,7 @@ interface StatusTraits {
   readonly hasOwnLogLine?: true
 }
 
-interface FindingDetails extends FindingTraits, StatusTraits, Partial<Alarm> {
+interface FindingDetails<Code> extends FindingTraits, StatusTraits, Partial<Alarm> {
   /** A warning that most sites have for some topics. A short report gives each one line, without remedies. */
   readonly isStanding?: true
   /** A risk that leaves a running flow ready. Under `failover.strict` it still stops a command. */
@@ -141,6 +143,24 @@ interface FindingDetails extends FindingTraits, StatusTraits, Partial<Alarm> {
   readonly mayCauseRereads?: true
   /** This command removes the cause by itself, so only its dry run reports the finding. */
   readonly resolvedBy?: "promote" | "reverse"
+  /** Its advice comes too late once this command has succeeded, so the command then does not print it. */
+  readonly isTooLateAfter?: "promote" | "reverse"
+  /** It names the topics that `reverse` has left for later, and its remedy reverses them. The command's verdict includes it. */
+  readonly namesRest?: true
+  /** `reverse --stranded` decides about its records. */
+  readonly needsStrandedChoice?: true
+  /** The mirror lacks an ACL. */
+  readonly lacksAcl?: true
+  /** A topic refresh may end it, so the flow refreshes sooner, and a run that ends when it has caught up waits for that. */
+  readonly endsWithRefresh?: true
+  /** Despite `clearedBy`, it lasts if the target rejects its group's offsets, or if that group is ahead in a paused topic. */
+  readonly lastsIf?: "rejected" | "paused"
+  /** It says that group sync cannot move its group. A forced promotion that tries that itself reports its own result instead. */
+  readonly isAboutGroupSync?: true
+  /** It waits for the flow's next sync. None follows a forced promotion, which therefore reports it under this code. */
+  readonly withoutSync?: Code
+  /** Each stage of `promote` measures it again, and only the latest result counts. */
+  readonly isRemeasured?: true
   /** Its count of records may include those that clients have written on the target. */
   readonly countsForeignRecords?: true
   /** Which of the subject's records the target lacks, besides the lag. The summary adds them to what is at risk. */
@@ -163,7 +183,7 @@ type Urgency = Alarm | { readonly kind: "run" | "running" } | { readonly leavesR
 
 /** A warning or a note stops nothing, so it need not say how to accept it. */
 export type FindingDefinition<Code = string> =
-  | FindingDetails & Urgency & { readonly severity: "problem" | "risk"; readonly accept: Acceptance<Code> }
-  | FindingDetails & { readonly severity: "warning" | "note"; readonly accept?: Acceptance<Code> }
+  | FindingDetails<Code> & Urgency & { readonly severity: "problem" | "risk"; readonly accept: Acceptance<Code> }
+  | FindingDetails<Code> & { readonly severity: "warning" | "note"; readonly accept?: Acceptance<Code> }
 
 export type FindingDefinitions = Readonly<Record<string, FindingDefinition>>

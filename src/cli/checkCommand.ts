@@ -1,4 +1,5 @@
 /** `onceover check`, also with `--sample` and `--print-acls`. */
+import { CATALOG } from "../catalog/catalog.ts"
 import { formatWords } from "../flow/findings/commandText.ts"
 import { Effect } from "effect"
 import { describeMissingAcl } from "../sync/acls/missingAcls.ts"
@@ -107,7 +108,8 @@ const renderTopics = ({ topics }: Flow, detail: Detail): string => {
 const lacksAcls = ({ rights, runFindings }: Flow): boolean =>
   rights.length > 0 ||
   listStopping(runFindings).some(({ cause, code }) =>
-    code === "acl-missing" || (cause?.errorCode !== undefined && kafkaError(cause.errorCode).class === "authorization")
+    CATALOG[code].lacksAcl === true ||
+    (cause?.errorCode !== undefined && kafkaError(cause.errorCode).class === "authorization")
   )
 
 const adviseOnAcls = (flow: Flow): ReadonlyArray<string> => {
@@ -157,7 +159,9 @@ const summarize = ({ flows, ok }: CheckReport, detail: Detail): string => {
   if (!ok) return `Not every flow would run. Fix the problems ${detail === "brief" ? "below" : "above"}.`
   const verdict = flows.every(({ enabled }) => enabled) ? "Every flow would run." : "Every enabled flow would run."
   const stopping = countStopping(flows)
-  if (stopping !== "") return `${verdict} A failover would stop for ${stopping} ${detail === "brief" ? "below" : "above"}.`
+  if (stopping !== "") {
+    return `${verdict} A failover would stop for ${stopping} ${detail === "brief" ? "below" : "above"}.`
+  }
   return detail === "brief"
     ? `${verdict}\nRead any findings below. If the service is not running yet, start it with onceover run.`
     : verdict

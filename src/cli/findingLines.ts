@@ -136,13 +136,15 @@ export const renderFindings = (
   use: FindingUse,
   aliases: ClusterAliases | null
 ): ReadonlyArray<string> =>
-  groupBy(findings.toSorted(compareUrgency), (finding) => `${isStopping(finding)} ${finding.severity}`).flatMap((alike) => {
-    const { others = [], standing = [] } = Object.groupBy(
-      alike,
-      (finding) => isStanding(finding) ? "standing" : "others"
-    )
-    return [...renderByCode(others, detail, use, aliases), ...renderStanding(standing, detail, use)]
-  })
+  groupBy(findings.toSorted(compareUrgency), (finding) => `${isStopping(finding)} ${finding.severity}`).flatMap(
+    (alike) => {
+      const { others = [], standing = [] } = Object.groupBy(
+        alike,
+        (finding) => isStanding(finding) ? "standing" : "others"
+      )
+      return [...renderByCode(others, detail, use, aliases), ...renderStanding(standing, detail, use)]
+    }
+  )
 
 type JudgedFlow = ClusterAliases & { readonly findingDetails: ReadonlyArray<ShownFinding> }
 

@@ -162,7 +162,7 @@ const listOutageSymptoms = ({ findingDetails }: PromotedFlow): ReadonlyArray<Sho
 
 /** Once the clients have left a cluster, its own topics can no longer be added to the flow, so the note about them does not apply. */
 const listApplicable = ({ findingDetails, promoted }: PromotedFlow): ReadonlyArray<ShownFinding> =>
-  findingDetails.filter(({ code }) => !promoted || code !== "own-topic")
+  findingDetails.filter(({ code }) => !promoted || CATALOG[code].isTooLateAfter !== "promote")
 
 const formatFindings = (flow: PromotedFlow, detail: Detail): ReadonlyArray<string> => {
   const symptoms = detail === "full" ? [] : listOutageSymptoms(flow)

@@ -5,13 +5,20 @@ import {
   type ReverseRequest,
   STRANDED_POLICIES
 } from "../commands/reverse/report.ts"
-import { ACCEPTABLE_CODES } from "../catalog/catalog.ts"
+import { findDefinition, CATALOG, ACCEPTABLE_CODES } from "../catalog/catalog.ts"
 import { partitionName } from "../kafka/wire/partitionName.ts"
 import { sum } from "../util/sum.ts"
 import { ALL_OPTION, ALLOW_OPTION, FLOW_OPTION, JSON_OPTION, TOPICS_OPTION } from "./arguments.ts"
 import { defineReportCommand, printError } from "./command.ts"
 import { type Detail, layOutReport, listNames, takeShown } from "./detail.ts"
-import { countStopping, nameProblems, pointToReference, renderAdvice, renderFindings, type ShownFinding } from "./findingLines.ts"
+import {
+  countStopping,
+  nameProblems,
+  pointToReference,
+  renderAdvice,
+  renderFindings,
+  type ShownFinding
+} from "./findingLines.ts"
 import { indent, table } from "./table.ts"
 import { listStopping } from "../flow/findings/policy.ts"
 
@@ -51,11 +58,13 @@ const formatStranded = (
 
 /** The verdict of a reversal that has succeeded has this finding, with its remedy. */
 const isInVerdict = ({ dryRun, ok }: ReverseReport, { code }: ShownFinding): boolean =>
-  ok && !dryRun && code === "flow-partly-reversed"
+  ok && !dryRun && findDefinition(code)?.namesRest === true
 
 /** Once the stranded records are copied, it is too late for the question which of them to leave. */
 const listShown = ({ findingDetails, reversed }: ReversedFlow, report: ReverseReport): ReadonlyArray<ShownFinding> =>
-  findingDetails.filter((one) => !isInVerdict(report, one) && !(reversed && one.code === "stranded-output"))
+  findingDetails.filter((one) =>
+    !isInVerdict(report, one) && !(reversed && CATALOG[one.code].isTooLateAfter === "reverse")
+  )
 
 const formatFlow = (flow: ReversedFlow, report: ReverseReport, detail: Detail): string => {
   const { adoptedTopics, name, processes, repeated, reversed, source, target, topics } = flow
@@ -103,7 +112,7 @@ const formatSummary = (report: ReverseReport): string => {
 const explainVerdict = ({ dryRun, flows, ok }: ReverseReport): ReadonlyArray<string> => {
   if (ok) return dryRun ? ["To reverse, run the command without --dry-run."] : []
   const needsChoice = flows.some(({ findingDetails }) =>
-    findingDetails.some(({ code }) => code === "stranded-records" || code === "stranded-in-compacted")
+    findingDetails.some(({ code }) => CATALOG[code].needsStrandedChoice === true)
   )
   const advice = needsChoice
     ? "Decide what becomes of these stranded records: read the notes below, and then resolve the problems in their order."

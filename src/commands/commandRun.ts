@@ -28,8 +28,8 @@ export const beginRun = (
     onWait: (what) => {
       activity.step.detail = what
     },
-    onWarning: (message, remedies) => {
-      if (!warned.has(message)) onProgress(`${label}warning: ${message}`, remedies)
+    onWarning: (message, remedies, severity = "warning") => {
+      if (!warned.has(message)) onProgress(`${label}${severity}: ${message}`, remedies)
       warned.add(message)
     },
     watch: (work) => watchActivity(activity, work)

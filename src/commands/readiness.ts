@@ -1,5 +1,6 @@
 /** The failover check, as `check` reports it. */
 import { Effect } from "effect"
+import { CATALOG } from "../catalog/catalog.ts"
 import { isFailoverDisabled } from "../config/purpose.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
 import { openSession } from "./session/flowSession.ts"
@@ -19,7 +20,7 @@ const noteIfNotStarted = (
   { flow, records }: FailoverSnapshot,
   findings: ReadonlyArray<JudgedFinding>
 ): ReadonlyArray<JudgedFinding> => {
-  const seemsReady = findings.every(({ code, outcome }) => outcome !== "stops" && code !== "failover-unplanned")
+  const seemsReady = findings.every(({ code, outcome }) => outcome !== "stops" && CATALOG[code].readiness === undefined)
   if (records.size > 0 || !seemsReady) return findings
   const message = `the flow has stored nothing on "${flow.target}" yet, and promote needs a flow that has run`
   return [...findings, ...judgeForFlow(flow, [makeFinding("flow-not-started", aboutFlow(flow.name), message)])]

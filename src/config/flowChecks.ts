@@ -100,7 +100,7 @@ const whyNeverFound = ({ offsets, topics, topicsExclude }: ResolvedFlow, entry: 
   if (kind !== "group") return null
   if (matches(name, offsets.groups) === false) return "but groups does not select that group; remove the entry"
   const isExcluded = matches(name, offsets.groupsExclude)
-  if (code !== "groups-left-behind") {
+  if (findDefinition(code)?.accept?.isForExcluded !== true) {
     return isExcluded
       ? "but groups.exclude leaves that group out; remove the entry"
       : null

@@ -145,7 +145,7 @@ describe("the alerts and the dashboard", () => {
 
   it("have the lists of codes that npm run docs generates", () => {
     const text = read("prometheus/rules.yaml")
-    assert.strictEqual(updateAlertCodes(text.replaceAll(/code!~"[^"]*"/g, 'code!~"outdated"')), text)
+    assert.strictEqual(updateAlertCodes(text.replaceAll(/code!~"[^"]*"/g, "code!~\"outdated\"")), text)
   })
 
   it("are the same in the chart", () => {

@@ -60,6 +60,7 @@ export const ACCESS_FINDINGS = {
   "acl-copy-pending": {
     ...APPLICATION,
     severity: "note",
+    withoutSync: "acl-copy-missing",
     about:
       "The primary has new ACLs, which the next ACL sync or a planned `promote` copies. If the sync cannot copy them, the flow reports `sync-stalled`. `promote --force` cannot copy them, and reports them as `acl-copy-missing`."
   },

@@ -16,7 +16,7 @@ export const GROUP_FINDINGS = {
   "groups-left-behind": {
     ...APPLICATION,
     severity: "problem",
-    accept: { flag: true, file: "group" },
+    accept: { flag: true, file: "group", isForExcluded: true },
     headline: ({ groups }) => `a failover leaves ${groups} behind`,
     remedy: "Set groups.exclude to the groups that are not to move",
     acceptableIf: "the group is not to move",
@@ -26,6 +26,8 @@ export const GROUP_FINDINGS = {
   "group-not-movable": {
     ...UNREAD,
     severity: "problem",
+    isAboutGroupSync: true,
+    lastsIf: "rejected",
     accept: { flag: true, file: "group", synonyms: ["group-not-ready"] },
     isForFailover: true,
     clearedBy: "translating",
@@ -209,6 +211,7 @@ export const GROUP_FINDINGS = {
   "group-rereads": {
     ...APPLICATION,
     severity: "risk",
+    isRemeasured: true,
     accept: { flag: true, file: "group" },
     clearedBy: "translating",
     mayCauseRereads: true,
@@ -221,6 +224,7 @@ export const GROUP_FINDINGS = {
   "group-ahead": {
     ...APPLICATION,
     severity: "risk",
+    isAboutGroupSync: true,
     accept: { flag: true, file: "group", synonyms: ["group-not-ready"] },
     headline: ({ groups, is, target }) => `${groups} ${is} ahead on "${target}"`,
     remedy: "Unless its application has moved, rewind the group with offsets translate --commit --rewind",
@@ -251,6 +255,7 @@ export const GROUP_FINDINGS = {
   "group-ahead-of-mirror": {
     ...APPLICATION,
     severity: "problem",
+    lastsIf: "paused",
     accept: { flag: false, file: false },
     clearedBy: "mirroring",
     isOnlyInCommands: true,

@@ -6,6 +6,7 @@ export const REVERSAL_FINDINGS = {
   "own-topic": {
     ...STATE,
     severity: "note",
+    isTooLateAfter: "promote",
     summarize: ({ source, subjects, target }) => [
       `"${target}" gets no copy of ${subjects} that "${source}" may have had before the failover`
     ],
@@ -85,6 +86,7 @@ export const REVERSAL_FINDINGS = {
   "flow-partly-reversed": {
     ...STATE,
     severity: "note",
+    namesRest: true,
     about:
       "You have reversed only some of the flow's topics. If a topic is now created on the new primary, onceover does not mirror it. Once all topics are promoted, run `reverse` without `--topic`."
   },
@@ -115,6 +117,7 @@ export const REVERSAL_FINDINGS = {
   "stranded-records": {
     ...STATE,
     severity: "problem",
+    needsStrandedChoice: true,
     accept: { flag: false, file: "missing-records" },
     summarize: ({ records, source, subjects, target }) => [
       `"${target}" has ${records} of ${subjects} that never reached "${source}"`
@@ -126,6 +129,7 @@ export const REVERSAL_FINDINGS = {
   "stranded-in-compacted": {
     ...STATE,
     severity: "problem",
+    needsStrandedChoice: true,
     accept: { flag: false, file: "missing-records" },
     summarize: ({ records, source, subjects, target }) => [
       `"${target}" has ${records} of ${subjects} that cannot be copied to "${source}"`,
@@ -157,6 +161,7 @@ export const REVERSAL_FINDINGS = {
   "stranded-output": {
     ...STATE,
     severity: "note",
+    isTooLateAfter: "reverse",
     summarize: ({ source }) => [
       "does an application that consumes also write its results to one of these topics? If none does, ignore this note",
       `Otherwise it writes them again on "${source}" when it reads the copies of its input, so copying its results too duplicates them`

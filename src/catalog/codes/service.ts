@@ -29,6 +29,7 @@ export const SERVICE_FINDINGS = {
   "group-not-ready": {
     ...SERVICE,
     severity: "problem",
+    isAboutGroupSync: true,
     accept: { flag: false, file: "group", synonyms: ["group-ahead", "group-not-movable"] },
     follows: [],
     headline: ({ cause, groups, is, target }) =>

@@ -91,6 +91,7 @@ export const TOPIC_FINDINGS = {
   "copy-refilling": {
     ...STATE,
     severity: "problem",
+    endsWithRefresh: true,
     accept: { flag: false, file: "missing-records" },
     headline: ({ target, topics }) => `the new copy of ${topics} on "${target}" is still incomplete`,
     remedy: "Keep the flow running, which refills the copy",

@@ -45,15 +45,14 @@ export const forecastFindings = (
   const running = new Set([...committing, ...groups.filter(({ empty }) => empty !== true).map(({ id }) => id)])
   const rejected = listGroups(({ obstacle, state }) => state === "active" || obstacle !== undefined)
   const paused = new Set(toNames(snapshot.inventory.topics.filter(({ state }) => state === "paused")))
-  const pastPause = listGroups(({ isMirrored, topic }) => !isMirrored && paused.has(topic))
+  const stuck = { rejected, paused: listGroups(({ isMirrored, topic }) => !isMirrored && paused.has(topic)) }
 
   const predict = ({ code, subject: { kind, name } }: Finding): keyof FindingForecast | "passing" => {
     const ofGroup = running.has(name) ? "likely" : "lasting"
-    const { clearedBy } = CATALOG[code]
+    const { clearedBy, lastsIf } = CATALOG[code]
     if (clearedBy === "reading") return ofGroup
     if (clearedBy === "remedy") return "lasting"
-    if (code === "group-not-movable" && rejected.has(name)) return "lasting"
-    if (code === "group-ahead-of-mirror" && pastPause.has(name)) return "lasting"
+    if (lastsIf !== undefined && stuck[lastsIf].has(name)) return "lasting"
     return kind !== "group" || clearedBy === "mirroring" ? "passing" : ofGroup
   }
   const { lasting = [], likely = [] } = Object.groupBy([...listRemaining(snapshot), ...others], predict)

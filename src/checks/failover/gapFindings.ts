@@ -4,10 +4,7 @@ import { aboutTopic, type Finding, makeFinding } from "../../flow/findings/findi
 import { ACCEPT_GAP, listStoredGaps, type StoredGap } from "../../flow/state/storedGaps.ts"
 import { listUsedTopics, type TopicSnapshot } from "./snapshot.ts"
 
-export const reportGaps = (
-  code: "source-gap" | "source-gap-passed",
-  gaps: ReadonlyArray<StoredGap>
-): ReadonlyArray<Finding> =>
+export const reportGaps = (kind: "blocking" | "passed", gaps: ReadonlyArray<StoredGap>): ReadonlyArray<Finding> =>
   [...Map.groupBy(gaps, ({ topic }) => topic)].map(([topic, own]) => {
     const latest = own.reduce((a, b) => b.foundAtMs > a.foundAtMs ? b : a)
     const records = own.reduce((sum, gap) => sum + gap.records + gap.earlierRecords, 0)
@@ -17,7 +14,8 @@ export const reportGaps = (
       `The flow found this gap at ${new Date(latest.foundAtMs).toISOString()}`,
       ...others === 0 ? [] : [`Other gaps in ${topic} affect up to ${pluralize(others, "record")}`]
     ]
-    const remedies = code === "source-gap" ? [{ text: ACCEPT_GAP }] : []
+    const code = kind === "blocking" ? "source-gap" : "source-gap-passed"
+    const remedies = kind === "blocking" ? [{ text: ACCEPT_GAP }] : []
     return makeFinding(code, aboutTopic(topic), sentences.join(". "), { records, remedies })
   })
 
@@ -30,8 +28,8 @@ export const describeGaps = (
   const gaps = listStoredGaps(records).filter(({ topic }) => used.has(topic))
   const isBlocking = ({ isAccepted }: StoredGap): boolean => !isAccepted && flow.onSourceGap === "fail"
   return [
-    ...reportGaps("source-gap", gaps.filter(isBlocking)),
-    ...reportGaps("source-gap-passed", gaps.filter((gap) => !isBlocking(gap)))
+    ...reportGaps("blocking", gaps.filter(isBlocking)),
+    ...reportGaps("passed", gaps.filter((gap) => !isBlocking(gap)))
   ]
 }
 

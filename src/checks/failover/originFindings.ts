@@ -75,5 +75,9 @@ const findOwnOffsets: OriginRule = ({ source, target }, { group, kind, own }, ad
   return [makeFinding("own-offsets-on-target", aboutGroup(group), message, { remedies })]
 }
 
+/** For a group that already runs on the target, where offsets of its own are expected. */
+export const assessRepeatedMove: OriginRule = (flow, move, target) =>
+  [findUntranslated, findStuck, findRereads].flatMap((rule) => rule(flow, move, target))
+
 export const assessOriginMove: OriginRule = (flow, move, target) =>
-  [findUntranslated, findStuck, findRereads, findOwnOffsets].flatMap((rule) => rule(flow, move, target))
+  [assessRepeatedMove, findOwnOffsets].flatMap((rule) => rule(flow, move, target))

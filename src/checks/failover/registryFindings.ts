@@ -11,8 +11,6 @@ import { inOrder } from "../../flow/findings/remedy.ts"
 import { movesAnything, type TopicSnapshot } from "./snapshot.ts"
 import type { TopicInventory } from "./topicInventory.ts"
 
-const CODE = "schemas-not-mirrored"
-
 /** A registry on the target can read a copy of the log that has the same name. */
 const isRegistryLeftBehind = ({ others, topics }: TopicInventory): boolean =>
   others.some(({ kind, name }) => name === REGISTRY_TOPIC && kind === "left-out") ||
@@ -35,7 +33,7 @@ const listRemedies = ({ file, flow, inventory }: TopicSnapshot): ReadonlyArray<R
   }
   const accept = {
     text:
-      `If this was intended, because both clusters' clients share one registry or another tool copies the schemas, add ${CODE}:${REGISTRY_TOPIC} to failover.accept in ${file}${reload}`
+      `If this was intended, because both clusters' clients share one registry or another tool copies the schemas, add schemas-not-mirrored:${REGISTRY_TOPIC} to failover.accept in ${file}${reload}`
   }
   return [...hasRun ? inOrder(mirror, verify) : [mirror], accept]
 }
@@ -45,5 +43,7 @@ export const findUnmirroredSchemas = (snapshot: TopicSnapshot): ReadonlyArray<Fi
   if (flow.schemas !== null || !movesAnything(snapshot) || !isRegistryLeftBehind(inventory)) return []
   const message =
     `"${flow.source}" has a schema registry (topic ${REGISTRY_TOPIC}), but the flow copies no schemas. With another registry, consumers on "${flow.target}" would decode records with the wrong schema, or fail`
-  return [makeFinding(CODE, aboutTopic(REGISTRY_TOPIC), message, { remedies: listRemedies(snapshot) })]
+  return [
+    makeFinding("schemas-not-mirrored", aboutTopic(REGISTRY_TOPIC), message, { remedies: listRemedies(snapshot) })
+  ]
 }

@@ -144,9 +144,6 @@ export const orderRefills = Effect.fnUntraced(function*(
   )
 })
 
-/** Whether the finding is about a refill that is ordered and has not begun, or that waits to be ordered. */
-export const isAboutRefill = ({ code }: Finding): boolean => code === "copy-refilling"
-
 export const reportOrdered = ({ source, target }: MirroredTopic): Finding =>
   makeFinding(
     "copy-refilling",

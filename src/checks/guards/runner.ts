@@ -1,5 +1,6 @@
 /** Runs the guards, for `check` and for a running flow. Owns their timeouts and retries, and reports their findings. */
 import { Clock, Effect } from "effect"
+import { CATALOG } from "../../catalog/catalog.ts"
 import { pluralize } from "../../util/plural.ts"
 import { inSpan } from "../../util/span.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
@@ -57,7 +58,7 @@ const beginPass = (context: GuardContext, selection: TopicSelection, isLastPass 
 }
 
 const isProblem = ({ severity }: Finding): boolean => severity === "problem"
-const isUnchecked = ({ code }: Finding): boolean => code === "not-checked"
+const isUnchecked = ({ code }: Finding): boolean => CATALOG[code].kind === "unread"
 
 /** The most severe of the findings past the limit stands in for them, so the verdict stays the same. */
 const limitFindings = (

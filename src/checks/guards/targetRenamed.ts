@@ -269,7 +269,9 @@ export class RenameDetector {
     const message =
       `target topic names have changed; could not check whether the new topics lack records: ${this.#failure}. The flow retries the check`
     const remedies = [{ text: "To accept any result, set on.target.renamed: continue" }]
-    return { findings: [...findings, makeFinding("copy-incomplete", aboutFlow(facts.flow.name), message, { remedies })] }
+    return {
+      findings: [...findings, makeFinding("copy-incomplete", aboutFlow(facts.flow.name), message, { remedies })]
+    }
   }
 
   check(

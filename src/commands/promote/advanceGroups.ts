@@ -67,7 +67,7 @@ const storeFindings = (promotion: Promotion, outcome: PromotionOutcome & { reado
   const snapshot = { ...outcome.snapshot, records: sender.records }
   const findings = collectFindings(promotion, outcome)
   return sender.write([
-    ...replaceStoredFindings(snapshot, "group-rereads", findings),
+    ...replaceStoredFindings(snapshot, findings),
     ...makeMoveFindingsRecords(snapshot, findings)
   ])
 }

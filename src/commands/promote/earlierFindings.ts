@@ -7,7 +7,7 @@ import { Schema } from "effect"
 import { defineKind, untilDeleted } from "../../flow/control/recordKind.ts"
 import type { FailoverSnapshot, TopicSnapshot } from "../../checks/failover/snapshot.ts"
 import { isPromoted } from "../../checks/failover/topicInventory.ts"
-import { FINDING_CODES } from "../../catalog/catalog.ts"
+import { isRemeasured, FINDING_CODES } from "../../catalog/catalog.ts"
 import { type Finding, makeFinding } from "../../flow/findings/finding.ts"
 import { listTopicsOf } from "../../checks/failover/groupInventory.ts"
 import { knownOr } from "../../flow/findings/observed.ts"
@@ -62,18 +62,17 @@ export const makeFindingsRecords = (
   ]
 }
 
-/** Returns the records that bring one code's findings up to date, for the promotion that has followed this snapshot. */
+/** Returns the records that bring the remeasured findings up to date, for the promotion that has followed this snapshot. */
 export const replaceStoredFindings = (
   { pending, records }: TopicSnapshot,
-  code: Finding["code"],
   current: ReadonlyArray<Finding>
 ): ReadonlyArray<ControlRecord> => {
   const topic = pending.find((one) => !isPromoted(one))
   if (topic === undefined) return []
   const version = String(readHistory(records).topic(topic.source).promotedAt)
   const stored = PromotionFindingRecord.list(records).filter(([[promotedAt]]) => promotedAt === version)
-  const kept = stored.map(([, finding]) => finding).filter((finding) => finding.code !== code)
-  const added = current.filter((finding) => finding.code === code)
+  const kept = stored.map(([, finding]) => finding).filter((finding) => !isRemeasured(finding))
+  const added = current.filter(isRemeasured)
   if (added.length === 0 && kept.length === stored.length) return []
   const tombstones = stored.map(([key]) => PromotionFindingRecord.tombstone(key))
   return [...new Map([...tombstones, ...toRecords(version, [...kept, ...added])])]

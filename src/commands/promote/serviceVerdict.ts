@@ -39,8 +39,10 @@ const noteSymptom = (finding: Finding): Finding =>
   finding.cause?.followsOutage === true ? { ...finding, severity: "note" } : finding
 
 /** No later sync will copy the ACLs that were waiting for one. */
-const warnOfPending = (finding: VerdictFinding): VerdictFinding =>
-  finding.code === "acl-copy-pending" ? { ...finding, code: "acl-copy-missing" } : finding
+const warnOfPending = (finding: VerdictFinding): VerdictFinding => ({
+  ...finding,
+  code: findDefinition(finding.code)?.withoutSync ?? finding.code
+})
 
 const listKnown = ({ flow, scope }: TopicSnapshot, verdict: ReadinessVerdict) => {
   const topicsOf = new Map(verdict.locations.groups.map(({ group, topics }) => [group, topics]))
@@ -60,10 +62,8 @@ const listKnown = ({ flow, scope }: TopicSnapshot, verdict: ReadinessVerdict) =>
 export const omitSyncFindings = (
   recalled: ReadonlyArray<Finding>,
   groups: ReadonlySet<string>
-): ReadonlyArray<Finding> => {
-  const codes: ReadonlyArray<string> = ["group-not-ready", ...CATALOG["group-not-ready"].accept?.synonyms ?? []]
-  return recalled.filter(({ code, subject }) => !codes.includes(code) || !groups.has(subject.name))
-}
+): ReadonlyArray<Finding> =>
+  recalled.filter(({ code, subject }) => CATALOG[code].isAboutGroupSync !== true || !groups.has(subject.name))
 
 export const recallVerdict: Stage<never, "recalled"> = ({ flow }, { topics }) =>
   Effect.map(Clock.currentTimeMillis, (wallMs) => {

@@ -12,7 +12,7 @@ import { listLeftBehind } from "../../checks/failover/groupFindings.ts"
 import { listHeartbeatTopics } from "../../checks/failover/heartbeatTopics.ts"
 import { type FailoverSnapshot, listScopeTopics, type TopicSnapshot } from "../../checks/failover/snapshot.ts"
 import { isPromoted, toNames } from "../../checks/failover/topicInventory.ts"
-import { CATALOG, isTransient } from "../../catalog/catalog.ts"
+import { isRemeasured, CATALOG, isTransient } from "../../catalog/catalog.ts"
 import { aboutFlow, type Finding, makeFinding } from "../../flow/findings/finding.ts"
 import { judgeFindings } from "../../flow/findings/policy.ts"
 import { identifyFinding } from "../../checks/failover/readiness/readinessVerdict.ts"
@@ -45,7 +45,7 @@ const omitOutdatedRereads = (
   earlier: ReadonlyArray<Finding>,
   later: ReadonlyArray<Finding>
 ): ReadonlyArray<Finding> => {
-  const replaced = new Set(later.filter(({ code }) => code === "group-rereads").map(identifyFinding))
+  const replaced = new Set(later.filter(isRemeasured).map(identifyFinding))
   return earlier.filter((finding) => !replaced.has(identifyFinding(finding)))
 }
 

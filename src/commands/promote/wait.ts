@@ -9,6 +9,7 @@
  * larger heap for V8's new objects, sending independent reads concurrently, and leaving out the scan for aborted records.
  */
 import { Deferred, Effect, FiberSet } from "effect"
+import { CATALOG } from "../../catalog/catalog.ts"
 import { findActiveClients, findActiveGroups } from "../../checks/failover/activity.ts"
 import { listStayingTopics, movesAnything, readSnapshot } from "../../checks/failover/snapshot.ts"
 import { listFirst } from "../../util/text.ts"
@@ -63,14 +64,18 @@ export const warnOfRefusals = (promotion: Promotion, warned: Set<string>, findin
     warned.add(identifyFinding(finding))
     promotion.onWarning(
       `[${code}] ${message}. If that still holds when the clients have stopped, promote refuses`,
-      remedies
+      remedies,
+      finding.severity
     )
   }
 }
 
+const isToleratedSkip = ({ code }: Finding): boolean =>
+  CATALOG[code].clearedBy === "reading" && CATALOG[code].severity === "warning"
+
 /** Warns once of each group that would skip records without stopping the promotion, while the group can still read them. */
 const warnOfSkips = ({ onWarning }: Promotion, warned: Set<string>, findings: ReadonlyArray<Finding>): void => {
-  for (const finding of findings.filter(({ code }) => code === "unread-deleted")) {
+  for (const finding of findings.filter(isToleratedSkip)) {
     if (!warned.has(identifyFinding(finding))) onWarning(`[${finding.code}] ${finding.message}`, finding.remedies)
     warned.add(identifyFinding(finding))
   }
@@ -177,7 +182,7 @@ export const awaitClients: Stage = Effect.fnUntraced(function*(promotion, before
     const active = seen.length > 0 ? seen : yield* findUnjoined(promotion, reading)
     const now = yield* nowMs
     last = activity
-    const hasGrown = active.some(({ code }) => code === "producers-active")
+    const hasGrown = active.some(({ subject }) => subject.kind === "topic")
     if (hasGrown) grownAtMs = now
     pauses.add(hasGrown)
     if (active.length > 0) {

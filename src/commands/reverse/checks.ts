@@ -75,7 +75,7 @@ const checkOppositeFlow = ({ config, opposite }: Reversal, topics: ReadonlyArray
         const found = judgeOppositeFlow(config.path, checked, topics)
         // `check` covers the opposite direction only after the reversal, so its commands must be printed here.
         const missing = checked.runFindings.filter(({ code }) => code === "internal-topic-missing")
-        return found.some(({ code }) => code === "reverse-flow-blocked") ? [...found, ...missing] : found
+        return found.some(({ severity }) => severity === "problem") ? [...found, ...missing] : found
       })
   )
 

@@ -1,4 +1,5 @@
 /** What the operations behind a session work with. */
+import type { Severity } from "../../catalog/definition.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
 import type { CommandSender } from "../../flow/commands/sender.ts"
 import type { Remedy } from "../../flow/findings/finding.ts"
@@ -13,7 +14,7 @@ export interface CommandRun {
   /** Describes how far the step is. Shown if the step takes long. */
   readonly onWait: (what: string) => void
   /** Prints a warning at once, unless the run has printed it before. */
-  readonly onWarning: (message: string, remedies?: ReadonlyArray<Remedy>) => void
+  readonly onWarning: (message: string, remedies?: ReadonlyArray<Remedy>, severity?: Severity) => void
 }
 
 export interface ReadContext extends CommandRun {

@@ -22,7 +22,14 @@ import {
 import { APPLICATION, doHarm } from "./harms.ts"
 import type { Harm, InjuredStepOf } from "./steps.ts"
 
-const LOSS_CODES = ["copies-deleted", "copy-changed", "copy-incomplete", "copy-refilling", "differences", "source-topic-hidden"]
+const LOSS_CODES = [
+  "copies-deleted",
+  "copy-changed",
+  "copy-incomplete",
+  "copy-refilling",
+  "differences",
+  "source-topic-hidden"
+]
 
 /** A finding about another matter does not name a difference, even if it has the same subject. */
 const CODES: Readonly<Record<DifferenceKind, ReadonlyArray<string>>> = {

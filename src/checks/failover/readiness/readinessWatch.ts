@@ -16,6 +16,7 @@ import { judgeForFlow } from "../readiness.ts"
 import type { Finding } from "../../../flow/findings/finding.ts"
 import {
   findStalls,
+  findUnknownLag,
   hasFirstResults,
   recallStalls,
   reportMissingLeader,
@@ -176,7 +177,7 @@ class ReadinessWatch {
       const stalls = findStalls(this.#parts, atMs)
       const earlierStalls = recallStalls(state, stored, stalls)
       // Once the source is back, a transaction may have been open throughout the outage.
-      const isBlind = stalls.some(({ code }) => code === "lag-unknown")
+      const isBlind = findUnknownLag(state, atMs).length > 0
       isWarm = !isBlind && (isWarm || (checked !== null && hasFirstResults(state, stalls)))
       const isStopped = [...judgeForFlow(flow, stalls), ...earlierStalls, ...checked?.findings ?? []]
         .some(({ outcome }) => outcome === "stops")

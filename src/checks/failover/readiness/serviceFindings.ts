@@ -1,4 +1,5 @@
 /** The findings that follow from the age of what a process knows. They need no request, so a silent cluster cannot delay them. Pure. */
+import { CATALOG, stallsTopic } from "../../../catalog/catalog.ts"
 import { isFailoverDisabled } from "../../../config/purpose.ts"
 import { whyIrreversible } from "../../../config/reverseFlow.ts"
 import type { ResolvedFlow } from "../../../config/types.ts"
@@ -70,7 +71,7 @@ const SYNCED_BY_TASK: ReadonlyMap<string, string> = new Map([
 
 const listPartitions = (partitions: ReadonlyArray<PartitionState>): string => listFirst(partitions.map(partitionNameOf))
 
-const findUnknownLag = (state: FlowState, wallMs: number): ReadonlyArray<Finding> => {
+export const findUnknownLag = (state: FlowState, wallMs: number): ReadonlyArray<Finding> => {
   const stale = state.listStale(wallMs).filter(({ topic }) => state.topicStates.get(topic) !== "promoted")
   if (stale[0] === undefined) return []
   const since = formatTime(stale[0].polledAtMs)
@@ -293,7 +294,7 @@ export const recallStalls = (
   found: ReadonlyArray<Finding>
 ): ReadonlyArray<VerdictFinding> => {
   const known = new Set(found.map(identifyFinding))
-  const stored = findings.filter((one) => one.code === "partition-stalled" && !known.has(identifyFinding(one)))
+  const stored = findings.filter((one) => stallsTopic(one) && !known.has(identifyFinding(one)))
   if (stored.length === 0) return []
   const untimed = listUntimedTopics(state)
   return stored.filter(({ subject }) => untimed.has(subject.name))
@@ -307,7 +308,9 @@ export const recallStalls = (
 export const hasFirstResults = (state: FlowState, stalls: ReadonlyArray<Finding>): boolean => {
   const { isPromoted, partitions, taskAges, topicStates } = state
   const stalledGroups = new Set(
-    stalls.flatMap(({ code, subject }) => code === "sync-stalled" && subject.kind === "group" ? [subject.name] : [])
+    stalls.flatMap(({ code, subject }) =>
+      CATALOG[code].kind === "stall" && subject.kind === "group" ? [subject.name] : []
+    )
   )
   const ages = [
     ...SYNCED_BY_TASK.keys().map((task) => taskAges.tasks.get(task)),

@@ -165,7 +165,7 @@ export const previewStart = Effect.fnUntraced(function*(
   const atStart = starts && flow.opensTopics === undefined ? yield* checkGuards(guarded, selection, ["start"]) : []
   findings.push(...atStart)
   // `run` would mirror the other topics, but `check` passes only if it would mirror all.
-  add(reportGaps("source-gap", listBlocking()))
+  add(reportGaps("blocking", listBlocking()))
   const leftOut = groupByOwnership(claims.leftOut).map((same) => describeLeftOut(config, flow, same))
   // The guard that refuses a new flow has reported some of these findings already.
   const reported = new Set(atStart.map(toDistinctKey))

@@ -9,7 +9,7 @@ import {
   makeExclusion,
   readGroupInventory
 } from "../../../checks/failover/groupInventory.ts"
-import { assessOriginMove } from "../../../checks/failover/originFindings.ts"
+import { assessOriginMove, assessRepeatedMove } from "../../../checks/failover/originFindings.ts"
 import { commitOriginMoves, planOriginMove } from "../../../checks/failover/originMoves.ts"
 import { listMovingOffsets, type TopicSnapshot } from "../../../checks/failover/snapshot.ts"
 import { isPromoted } from "../../../checks/failover/topicInventory.ts"
@@ -60,12 +60,9 @@ export const commitKeptOffsets = Effect.fnUntraced(function*(
     return [planOriginMove(reader, offsets[0], offsets, there)]
   })
   const address = toClusterAddress(config, flow.target)
-  // When the command is repeated, the applications have offsets of their own because they run on the target.
-  const isRepeated = pending.every(isPromoted)
+  const assess = pending.every(isPromoted) ? assessRepeatedMove : assessOriginMove
   const originMoves = yield* commitOriginMoves(reader, moves, dryRun ? "validate" : true)
-  const findings = originMoves.flatMap((move) => assessOriginMove(flow, move, address))
-    .filter(({ code }) => !isRepeated || code !== "own-offsets-on-target")
-  return { findings, originMoves }
+  return { findings: originMoves.flatMap((move) => assess(flow, move, address)), originMoves }
 })
 
 /** Group sync no longer renews the offsets, so this gives the applications a full retention period in which to start. */

@@ -104,7 +104,7 @@ describe("promote --wait", () => {
       yield* east.consumeThrough("slow", "orders", "c")
     }))
     const { progress } = yield* run("promote --wait")
-    assert.deepStrictEqual(progress.match(/warning: \S+/g), ["warning: [group-ahead]"])
+    assert.deepStrictEqual(progress.match(/(problem|risk|warning): \S+/g), ["risk: [group-ahead]"])
     assert.include(progress, "--rewind")
   })
 
@@ -118,7 +118,7 @@ describe("promote --wait", () => {
       Effect.andThen(east.consumeThrough("app", "orders", letter), Effect.sleep(1_500))
     yield* Effect.forkScoped(Effect.forEach([..."defghijk"], consume))
     const { progress } = yield* run("promote --wait")
-    assert.match(progress, /warning: .*group app has unread records[^]*waiting for the clients/)
+    assert.match(progress, /problem: .*group app has unread records[^]*waiting for the clients/)
   })
 })
 
