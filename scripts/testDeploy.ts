@@ -9,6 +9,7 @@ import { tmpdir } from "node:os"
 import { delimiter, dirname, join } from "node:path"
 import { parse, stringify } from "yaml"
 import { renderRuleTests } from "../test/deploy/outages/ruleTests.ts"
+import { renderScalingTests } from "../test/deploy/scalingTests.ts"
 import { CHART, KUBERNETES, MANIFESTS, renderChart, renderManifests, writeChartRules } from "./deployManifests.ts"
 import { compose, controlPlane, helm, kubernetesValidate, promtool, systemdAnalyze } from "./deployTools.ts"
 import { close, type Count, minutes, root, run, tests } from "./stages.ts"
@@ -81,6 +82,9 @@ const files = (): void => {
       const outages = join(work, "outages.test.yaml")
       writeFileSync(outages, renderRuleTests())
       check("promtool test of outages, with the dashboard's first row", prometheus, "test", "rules", outages)
+      const scaling = join(work, "scaling.test.yaml")
+      writeFileSync(scaling, renderScalingTests())
+      check("promtool test of the autoscaler's metric", prometheus, "test", "rules", scaling)
     }
     kubernetes(work)
     systemd(work)

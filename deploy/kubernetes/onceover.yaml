@@ -118,11 +118,16 @@ items:
       - type: External
         external:
           metric:
-            name: onceover_lag_records
+            name: onceover_scaling_lag_seconds
             selector:
               matchLabels: { namespace: kafka }
-          target: { type: AverageValue, averageValue: "100000" }
+          target: { type: Value, value: "30" }
     behavior:
+      scaleUp:
+        # Longer than the two minutes that the metric takes to leave out a stalled topic.
+        stabilizationWindowSeconds: 180
+        # The lag falls only once the new pods have joined and worked through it.
+        policies: [{ type: Percent, value: 100, periodSeconds: 120 }]
       scaleDown:
         stabilizationWindowSeconds: 600
         policies: [{ type: Pods, value: 1, periodSeconds: 120 }]

@@ -16,6 +16,7 @@ import { metricsReference } from "../../scripts/docs/metricsReference.ts"
 import { loadText } from "../kit/configFile.ts"
 import { projectRoot } from "../kit/paths.ts"
 import { SCENARIOS } from "./outages/scenarios.ts"
+import { readAdapterRule } from "./scalingTests.ts"
 
 const read = (path: string): string => readFileSync(join(projectRoot, "deploy", path), "utf8")
 
@@ -270,6 +271,16 @@ describe("the deployments", () => {
     assert.strictEqual(manifest("HorizontalPodAutoscaler").spec.scaleTargetRef?.kind, "StatefulSet")
     assert.include(read("docker/compose.yaml"), "INSTANCE_ID: compose-1")
     assert.include(read("systemd/onceover.service"), "INSTANCE_ID=%H")
+  })
+
+  it("scale by the metric that the adapter's rule provides, and only after it has left out a stalled topic", () => {
+    const { metricsQuery, name } = readAdapterRule()
+    assertKnown(metricsQuery, "the adapter's rule")
+    const { behavior, metrics } = manifest("HorizontalPodAutoscaler").spec
+    assert.deepStrictEqual(metrics.map(({ external }) => external.metric.name), [name.as])
+    const windows = [...metricsQuery.matchAll(/\[(\d+)m\]/g)].map(([, minutes]) => 60 * Number(minutes))
+    assert.isNotEmpty(windows)
+    assert.isAbove(behavior.scaleUp.stabilizationWindowSeconds, Math.max(...windows))
   })
 
   it("try onceover on two clusters, each with an id of its own that Kafka takes", () => {

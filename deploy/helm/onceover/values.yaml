@@ -110,9 +110,9 @@ autoscaling:
   enabled: false
   minReplicas: 2
   maxReplicas: 8
-  metric: onceover_lag_records
-  # Records behind for each pod.
-  lagPerPod: "100000"
+  metric: onceover_scaling_lag_seconds
+  # Pods are added while the oldest waiting record is older than this.
+  lagSeconds: 30
 
 podDisruptionBudget:
   enabled: true

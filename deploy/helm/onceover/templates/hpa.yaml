@@ -16,8 +16,13 @@ spec:
           name: {{ .Values.autoscaling.metric }}
           selector:
             matchLabels: { namespace: {{ .Release.Namespace }} }
-        target: { type: AverageValue, averageValue: {{ .Values.autoscaling.lagPerPod | quote }} }
+        target: { type: Value, value: {{ .Values.autoscaling.lagSeconds | int | quote }} }
   behavior:
+    scaleUp:
+      # Longer than the two minutes that the metric takes to leave out a stalled topic.
+      stabilizationWindowSeconds: 180
+      # The lag falls only once the new pods have joined and worked through it.
+      policies: [{ type: Percent, value: 100, periodSeconds: 120 }]
     scaleDown:
       stabilizationWindowSeconds: 600
       policies: [{ type: Pods, value: 1, periodSeconds: 120 }]
