@@ -38,12 +38,13 @@ export const CHECK_FINDINGS = {
     ...RUN,
     severity: "problem",
     about:
-      "In share mode, the flow could mirror aborted records because it cannot confirm `read_committed` for its group, or could lose records because it has no ledger and lacks its offset map or control topic. Follow the message, or set `group.protocol: consumer`."
+      "In share mode, the flow could mirror aborted records because it cannot confirm `read_committed` for its group, or could lose records because it has no ledger and lacks its offset map or control topic. Follow the message, or set `group.protocol: consumer`. A file that asks for `read_uncommitted` needs no such confirmation."
   },
   "group-config-not-set": {
     ...RUN,
     severity: "risk",
-    about: "onceover cannot set a config of its share group. Grant the ACL, or set the config yourself."
+    about:
+      "onceover cannot set a config of its share group. Grant the ACL, or set the config yourself. Without ALTER_CONFIGS on its group, the flow cannot set where it starts in topics that are created later."
   },
   "share-group-slows": {
     ...RUN,
@@ -55,7 +56,7 @@ export const CHECK_FINDINGS = {
     ...RUN,
     severity: "risk",
     about:
-      "A broker does not respond at the address that it advertises. If it is running, correct its `advertised.listeners`."
+      "A broker does not respond at the address that it advertises. The bootstrap address may still work, and an advertised one may even lead to the other cluster. If it is running, correct its `advertised.listeners`."
   },
   "same-cluster": {
     ...RUN,
@@ -108,7 +109,7 @@ export const CHECK_FINDINGS = {
     follows: ["source", "target"],
     headline: ({ target }) => `access to a topic on "${target}" is wider or narrower than on the source`,
     about:
-      "On [a target that is open by default](mirrored.md#a-target-that-is-open-by-default), more or fewer principals could use a topic of the flow than the source allows. The message says why, and what to do."
+      "On [a target that is open by default](mirrored.md#a-target-that-is-open-by-default), more or fewer principals could use a topic of the flow than the source allows. The message says why, and what to do. If the mirror cannot create the ACL that closes a topic, a new copy gets no records, and a flow that would have to create its dead-letter topic does not start. Brokers reveal that `allow.everyone.if.no.acl.found` is set, but not its value, so onceover has to assume `true` if the mirror is a super user. A closed copy therefore opens only while the source denies the mirror something on a topic or the cluster, and otherwise `check` prints the command. A mirror with ALL on every topic and group needs DESCRIBE on the cluster, because it cannot otherwise distinguish its grants from an open cluster."
   },
   "nothing-to-mirror": {
     ...RUN,
@@ -119,7 +120,7 @@ export const CHECK_FINDINGS = {
     ...RUN,
     severity: "risk",
     about:
-      "MirrorMaker 2's offsets cannot be imported just as they are. The message says what the flow would do instead."
+      "MirrorMaker 2's offsets cannot be imported just as they are. The message says what the flow would do instead. If a transform has changed the copies, or without READ on the target topics, onceover cannot compare the records to find where a killed MirrorMaker stopped, and may write duplicates. If MirrorMaker ran with `auto.offset.reset=latest` and has stored no offset, onceover starts the partitions without copies at the time of the earliest copy in any topic. If it recognizes no copy, it refuses to start until you set `topic.start`."
   },
   "client-setting": {
     ...RUN,
@@ -137,14 +138,14 @@ export const CHECK_FINDINGS = {
     severity: "problem",
     headline: ({ topics }) => `a mask would hide nothing in ${topics}`,
     about:
-      "The flow does not mirror a topic, because a mask would hide nothing in it. Its predicate does not select the topic or its records, or none of its `fields` has occurred there yet. Correct the mask, or [exempt the topic](transforms.md#whether-a-mask-matches)."
+      "The flow does not mirror a topic, because a mask would hide nothing in it. Its predicate does not select the topic or its records, or none of its `fields` has occurred there yet. A `TopicNameMatches` sees the target's name, and must match some topic of the flow. The flow tries the topic's oldest and newest 10,000 records, and then new ones. It stores the first match, so a field may be optional. Correct the mask, or [exempt the topic](transforms.md#whether-a-mask-matches)."
   },
   "mask-path-unmatched": {
     ...RUN,
     severity: "risk",
     headline: () => "a mask does not match the records",
     about:
-      "A mask matches nothing in a topic's recent records, or one of its paths has stopped matching there or matches in no topic. With `fields`, the field may be reaching the target unmasked. With `keep`, it is masked too. If the field of a `FieldMatches` is in no record, a filter drops all of them or none. Correct the path, or exempt the topic with a predicate. `check` and the running flow report this, and it stops nothing."
+      "A mask matches nothing in a topic's recent records, or one of its paths has stopped matching there or matches in no topic. With `fields`, the field may be reaching the target unmasked. With `keep`, it is masked too. If the field of a `FieldMatches` is in no record, a filter drops all of them or none. Correct the path, or exempt the topic with a predicate. If data has leaked, [replace the copy](../guides/operating.md#replace-a-damaged-copy). `check` and the running flow report this, and it stops nothing."
   },
   "schemas-unusable": {
     ...RUN,
@@ -162,7 +163,8 @@ export const CHECK_FINDINGS = {
   "equal-offsets-blocked": {
     ...RUN,
     severity: "problem",
-    about: "With `offsets: equal`, the flow could not write a partition's records at their source offsets."
+    about:
+      "With `offsets: equal`, the flow could not write a partition's records at their source offsets. If the source topic is compacted, or its producers use transactions, mirror it in another flow, without `offsets: equal`. If another producer has written to the target partition, stop it. Or the source has deleted records before they were mirrored, recreated the topic, or truncated its log. In those cases, and after another producer's write, **the target topic may be [the only copy](mirrored.md#when-the-target-has-the-only-copy) of some records.** To keep it, add the topic to `topics.exclude`. To start over, save those records and delete the target topic. The flow then refills it with what the source has now."
   },
   "producer-id-expires": {
     ...RUN,
@@ -174,7 +176,7 @@ export const CHECK_FINDINGS = {
     ...RUN,
     severity: "risk",
     about:
-      "The flow has old records to mirror, and Kafka gives transaction markers the current time. On the target, their retention starts again, and a seek by time can land too early."
+      "The flow has old records to mirror, and Kafka gives transaction markers the current time. On the target, their retention starts again, and a seek by time can land too early. For such a seek, [translate the source's offsets](mirrored.md#seeking-by-time)."
   },
   "read-committed-needed": {
     ...RUN,

@@ -45,7 +45,7 @@ export const CONFIG_FINDINGS = {
     ...APPLICATION,
     severity: "note",
     about:
-      "A topic config stays different on the two clusters: the file excludes or pins it, the clusters have different defaults, or it is a limit that onceover never lowers. If your applications depend on it, set it on the standby."
+      "A topic config stays different on the two clusters: the file excludes or pins it, the clusters have different defaults, or it is a limit that onceover never lowers. If your applications depend on it, set it on the standby. A copy also keeps a [minimum retention](mirrored.md#purges-and-short-retentions) until the last step of a planned `promote`. After `promote --force`, or if `promote` was interrupted before that step, set the retention yourself. If a purge was under way, do that at once."
   },
   "partitions-differ": {
     ...APPLICATION,
@@ -65,7 +65,7 @@ export const CONFIG_FINDINGS = {
     headline: ({ target, topics }) => `"${target}" may have missed tombstones of ${topics}`,
     remedy: "Compare the keys with the command keys",
     about:
-      "A compacted topic may have waited longer than its `delete.retention.ms` to be mirrored, so the standby may have missed tombstones. Or the topic was purged, which deletes keys without tombstones. Raising the retention of a `compact,delete` topic can cause the finding too, for keys that had expired only on the source. Compare the keys with `onceover keys`. A planned `promote` and `reverse` do that by themselves."
+      "A compacted topic may have waited longer than its `delete.retention.ms` to be mirrored, so the standby may have missed tombstones. Or the topic was purged, which deletes keys without tombstones. Raising the retention of a `compact,delete` topic can cause the finding too, for keys that had expired only on the source. Compare the keys with `onceover keys`. A planned `promote` and `reverse` do that by themselves. A comparison reads the whole topic, so run `keys` before the downtime if the topic is large. `keys` does not support modules, routers, filters, masked keys, renamed topics with translated schema ids, or a topic that several flows write to. There, `verify` reports the keys of missed tombstones as stale, and a purge gets only the warning `copy-starts-earlier`."
   },
   "deleted-keys": {
     ...STATE,
@@ -74,7 +74,7 @@ export const CONFIG_FINDINGS = {
     headline: ({ target, topics }) => `"${target}" still has deleted keys of ${topics}`,
     remedy: "List them with the command keys, which prints how to remove them",
     about:
-      "Keys of a compacted topic have a value on the standby and no record on the primary, so they would come back at a failover. Stop the topic's producers, and write the tombstones again with `onceover keys --delete`."
+      "Keys of a compacted topic have a value on the standby and no record on the primary, so they would come back at a failover. Stop the topic's producers, and write the tombstones again with `onceover keys --delete`. If the producers cannot stop before a `reverse`, run it with `--allow deleted-keys`, and delete the keys at the failback."
   },
   "clusters-irreversible": {
     ...APPLICATION,

@@ -28,7 +28,7 @@ export const FLOW_FINDINGS = {
     ...RUN,
     severity: "note",
     about:
-      "The mirror lacks READ on the `__onceover_control_*` topics of a cluster. The flow runs, but it cannot check what other flows do with its topics, and advises no deletion. If flows of other files use the cluster, [grant that ACL](loops.md#flows-in-separate-files)."
+      "The mirror lacks READ on the `__onceover_control_*` topics of a cluster. The flow runs, but it cannot check what other flows do with its topics, and advises no deletion. If flows of other files use the cluster, [grant that ACL](loops.md#flows-in-separate-files). While a flow cannot read those topics, new topics and deletions may wait. It also lowers no limit of a topic that others might share, which is a routed topic or a copy with its source's name. If the mirror may not even describe them, nothing waits. `sync.topic.deletes` can then delete a topic that another flow writes to, and only the aliases prevent a loop of prefixed copies."
   },
   "internal-topic-unsafe": {
     ...STATE,

@@ -239,7 +239,7 @@ export const GROUP_FINDINGS = {
     remedy: "Let the group catch up on the primary first",
     acceptableIf: "an earlier mirror has synced those offsets, and the group was not reset since",
     about:
-      "A group lags among records whose target offsets onceover knows only approximately, such as the copies of an earlier mirror. Its offset on the target is within that range, and onceover did not commit it. The group keeps that offset, also under `--rewind`, because the approximate one may be the start of the partition. Once the group has read past those records on the source, its offset is translated exactly."
+      "A group lags among records whose target offsets onceover knows only approximately, such as the copies of an earlier mirror. Its offset on the target is within that range, and onceover did not commit it. The group keeps that offset, also under `--rewind`, because the approximate one may be the start of the partition. Once the group has read past those records on the source, its offset is translated exactly. After a take-over, that happens if the copy of the group's next record was not found, as without READ, under `LogAppendTime`, or after the search's minute. `offsets translate` shows such an offset as `kept`, and with `\"unverified\": true` in `--json`."
   },
   "commit-metadata": {
     ...APPLICATION,

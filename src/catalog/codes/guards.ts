@@ -10,7 +10,7 @@ export const GUARD_FINDINGS = {
     headline: ({ target, topics }) => `"${target}" already has copies of ${topics}`,
     remedy: "Continue from the earlier mirror's offsets, or add the topic to topics.exclude",
     about:
-      "The target topic already has copies of the source's records, or has been promoted, and the flow has no proof that it may continue there. A new flow refuses to start, and any other leaves the topic out. If you have changed the flow's `name` or `group.id`, restore it. If its control topic was deleted, [give it its topics again](mirrored.md#internal-topics). Otherwise [continue from the earlier mirror's offsets](../guides/migrating-from-mirrormaker.md), or accept the duplicates with `on.already.mirrored: continue`. If that mirror has put keys into other partitions, the flow only leaves the topic out, and you replace the copy."
+      "The target topic already has copies of the source's records, or has been promoted, and the flow has no proof that it may continue there. A new flow refuses to start, and any other leaves the topic out. If you have changed the flow's `name` or `group.id`, restore it. Otherwise [continue from the earlier mirror's offsets](../guides/migrating-from-mirrormaker.md), or accept the duplicates with `on.already.mirrored: continue`. If that mirror has put keys into other partitions, the flow only leaves the topic out, and you replace the copy. A flow whose control topic was deleted no longer knows which topics were promoted, and its message has a `resume --pass-over` for all its topics. Remove the promoted topics from that command, and add them to `topics.exclude`. The flow then continues in the others without duplicates. It no longer knows where it began, so a later refill starts at the source's first record."
   },
   "duplicates-possible": {
     ...RUN,
@@ -26,7 +26,7 @@ export const GUARD_FINDINGS = {
     headline: ({ is, target, topics }) => `${topics} ${is} not mirrored, because others use the name on "${target}"`,
     remedy: "Mirror the topic under another name with topic.mapping, or add it to topics.exclude",
     about:
-      "Others use the target topic, so the flow leaves the topic out. Mirror it under another name, exclude it, or give it to the flow with `resume --topic TOPIC --pass-over`."
+      "Others use the target topic, so the flow leaves the topic out. Mirror it under another name, exclude it, or give it to the flow with `resume --topic TOPIC --pass-over`. The topic then keeps its records. The flow appends its own, and changes the topic's configs, ACLs and group offsets."
   },
   "target-not-owned": {
     ...RUN,
@@ -62,7 +62,7 @@ export const GUARD_FINDINGS = {
     ...RUN,
     severity: "problem",
     about:
-      "The target has the id of another cluster whose records the flow mirrors, so the provenance header would make the flow drop them. It refuses to start until the ids differ. If the other cluster is in another file, such a record blocks its partition."
+      "The target has the id of another cluster whose records the flow mirrors, so the provenance header would make the flow drop them. It refuses to start until the ids differ. If the other cluster is in another file, such a record blocks its partition. Without topic ids on both clusters, only `verify` finds such records. A cluster gets a new id only with empty storage."
   },
   "duplicate-routes": {
     ...RUN,
@@ -202,6 +202,6 @@ export const GUARD_FINDINGS = {
     severity: "warning",
     // After `reverse`, the flow writes the teams' own topics, which often have Kafka's default min.insync.replicas.
     about:
-      "A topic that the flow writes can lose acknowledged records when a broker fails. The printed commands add replicas or change its configs."
+      "A topic that the flow writes can lose acknowledged records when a broker fails. The printed commands add replicas or change its configs. onceover itself corrects `min.insync.replicas` and `unclean.leader.election.enable` on an existing ledger topic, but on no other topic that already exists."
   }
 } as const satisfies FindingDefinitions

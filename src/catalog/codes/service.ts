@@ -24,7 +24,7 @@ export const SERVICE_FINDINGS = {
     headline: ({ target, topics }) => `records of ${topics} are not reaching "${target}"`,
     remedy: "Fix the cause that the status and the log of the flow's processes give",
     about:
-      "A partition has waiting records, and the flow has not advanced in it for a minute. A failover would lose those records. The finding names an open transaction on the source or a pause. It also reports, without that minute, a truncated source log whose replay has not started. If there is no such cause, it names the processes to which the partition is assigned. Their status and log give the cause, such as a record that the target rejects. If they report nothing in share mode, the source is not delivering the records, so check the log of the partition's leader."
+      "A partition has waiting records, and the flow has not advanced in it for a minute. A failover would lose those records. The finding names an open transaction on the source or a pause. It also reports, without that minute, a truncated source log whose replay has not started. If the flow cannot determine where that log diverges, it holds the partition until you run the printed `replay` command. If there is no such cause, it names the processes to which the partition is assigned. Their status and log give the cause, such as a record that the target rejects. If they report nothing in share mode, the source is not delivering the records, so check the log of the partition's leader."
   },
   "group-not-ready": {
     ...SERVICE,
@@ -36,7 +36,7 @@ export const SERVICE_FINDINGS = {
       `${groups} ${is} ${GROUP_STATES.get(cause.groupState) ?? "ahead or in use"} on "${target}"`,
     remedy: "Stop the group's consumers on the standby, and rewind it with offsets translate --commit --rewind",
     about:
-      "Group sync cannot give a group its offsets on the target, so `promote --force` would leave it at wrong ones. If the group is ahead on the target, rewind it with `offsets translate --commit --rewind`. If its application has moved to the target, record that with the printed `promote --group` command. If it has committed [offsets of its own](mirrored.md#one-group-id-on-both-clusters) there, add it to `groups.exclude` if its application runs on both clusters. Otherwise stop any test there, and give the group its translated offsets with the same `offsets translate` command. In `failover.accept`, this code also covers `group-ahead` and `group-not-movable`. Each of those covers this one too, whatever its cause."
+      "Group sync cannot give a group its offsets on the target, so `promote --force` would leave it at wrong ones. If the group is ahead on the target, rewind it with `offsets translate --commit --rewind`. If its application has moved to the target, record that with the printed `promote --group` command. If it has committed [offsets of its own](mirrored.md#one-group-id-on-both-clusters) there, add it to `groups.exclude` if its application runs on both clusters. Otherwise stop any test there, and give the group its translated offsets with the same `offsets translate` command. That also works after `promote --force`, without the source. With `--all-groups` in place of `--group`, it applies to every selected group, but in a promoted topic only to those left behind. In `failover.accept`, this code also covers `group-ahead` and `group-not-movable`. Each of those covers this one too, whatever its cause."
   },
   "sync-stalled": {
     ...STALL,

@@ -59,7 +59,7 @@ export const TOPIC_FINDINGS = {
     follows: ["source", "target"],
     isOnlyInCommands: true,
     about:
-      "The comparison could not be completed, so it is unknown whether the copy is exact. The message gives the cause, such as a request that has timed out or was denied, or schema ids that cannot be checked. Keep the copy, fix that cause, and run the command again. On a slow link, one batch must arrive within `request.timeout.ms`."
+      "The comparison could not be completed, so it is unknown whether the copy is exact. The message gives the cause, such as a request that has timed out or was denied, or schema ids that cannot be checked. Keep the copy, fix that cause, and run the command again. On a slow link, one batch must arrive within `request.timeout.ms`. A comparison also ends once a transform without `max.retries` has failed seven times on a record, and leaves out a target partition whose transaction stays open for 90 seconds."
   },
   "copies-deleted": {
     ...DAMAGE,
@@ -112,7 +112,7 @@ export const TOPIC_FINDINGS = {
     accept: { flag: false, file: "missing-records" },
     isStanding: true,
     about:
-      "The source still keeps old records that the target lacks, so an application that reads from the beginning gets fewer records after a failover. The message gives the reason. The records precede the flow's start, the copy is meant to have a shorter retention, its readable records fill its `retention.bytes` or its size is unknown, they had expired before a retention was raised, they were deleted before the cluster became the standby, or their age is unknown. In a compacted topic, the target also lacks each key that was not written again. Records that are older than the source's own `retention.ms` do not count. If an application needs them, the printed replay mirrors them again, but duplicates the others. A replay is not possible with equal offsets, or for records from before a `reverse`. Only a [new copy](../guides/operating.md#replace-a-damaged-copy) gets those. A large copy's readable bytes are estimated from samples, so a deletion of less than a tenth of it can pass for its size limit."
+      "The source still keeps old records that the target lacks, so an application that reads from the beginning gets fewer records after a failover. The message gives the reason. The records precede the flow's start, the copy is meant to have a shorter retention, its readable records fill its `retention.bytes` or its size is unknown, they had expired before a retention was raised, they were deleted before the cluster became the standby, or their age is unknown. In a compacted topic, the target also lacks each key that was not written again. Records that are older than the source's own `retention.ms` do not count. If an application needs them, the printed replay mirrors them again, but duplicates the others. A replay is not possible with equal offsets, or for records from before a `reverse`. Only a [new copy](../guides/operating.md#replace-a-damaged-copy) gets those. A large copy's readable bytes are estimated from samples, so a deletion of less than a tenth of it can pass for its size limit. If a tiered copy has a `retention.bytes`, its lost records cause only this warning."
   },
   "copy-starts-earlier": {
     ...APPLICATION,
@@ -230,7 +230,7 @@ export const TOPIC_FINDINGS = {
     headline: ({ target }) => `"${target}" still has padding that consumers would read`,
     remedy: "Keep the flow running until it has deleted the padding",
     about:
-      "With `offsets: equal`, a target partition still has padding: the empty records that the flow writes to reach the source's first offset. Consumers would read those records. Run the flow until it has deleted the padding."
+      "With `offsets: equal`, a target partition still has padding: the empty records that the flow writes to reach the source's first offset. Consumers would read those records. Run the flow until it has deleted the padding. If the source is lost during the padding, stop the flow, and delete the padding with `kafka-delete-records.sh` before `promote --force`."
   },
   "offsets-unequal": {
     ...STATE,

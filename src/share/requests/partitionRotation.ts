@@ -33,7 +33,8 @@ const PROBE_INTERVAL = 64
 const SHORT_PROBE_INTERVAL = 4
 /**
  * After a fetch of all partitions returns little, lagging ones get priority for this long per partition. Adding a thousand
- * partitions to a session and removing them again costs a broker as much as several full responses.
+ * partitions to a session and removing them again costs a broker as much as several full responses. With 1,000 partitions on a
+ * broker, the others can therefore wait 250 ms longer.
  */
 const IDLE_MS_PER_PARTITION = 0.25
 const MAX_IDLE_MS = 250

@@ -2,8 +2,10 @@
  * KIP-1289, transactional acknowledgements for share groups: the wire format of the draft in apache/kafka c9fa0aa8. No released
  * broker implements the KIP. When one does, this is the file to change.
  *
- * The API key is not allocated. A later draft uses it with another layout, and another API may get it, so a broker that lists
- * the key must pass the probe in src/txn/kip1289Probe.ts.
+ * The API key is not allocated. An earlier draft has key 93, which Kafka 4.4 uses for another API, so onceover never sends it. A later
+ * draft (Shekharrajak/kafka b0d01f90) has key 95 too, but with the share session epoch and acquisition ids in place of the member epoch
+ * and a list of acknowledge types. Another API may also get the key, so a broker that lists it must pass the probe in
+ * src/txn/kip1289Probe.ts.
  */
 import { arr, defineApi, int16, int32, int64, int8, nstr, producerId, str, uuid } from "./schema.ts"
 
