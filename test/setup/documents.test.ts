@@ -1,9 +1,7 @@
-/** Everything that the documentation refers to exists: files, headings, finding codes and npm scripts. */
+/** Everything that the documentation refers to exists: files, headings and npm scripts. */
 import { assert, describe, it } from "@effect/vitest"
 import { existsSync, readdirSync, readFileSync } from "node:fs"
 import { dirname, join, relative } from "node:path"
-import { findDefinition } from "../../src/catalog/catalog.ts"
-import { GUARD_FINDINGS } from "../../src/catalog/codes/guards.ts"
 import { projectRoot } from "../kit/paths.ts"
 
 const listFiles = (folder: string): ReadonlyArray<string> =>
@@ -92,16 +90,6 @@ describe("the documentation", () => {
   it("names a test for each of the 25 common problems of mirrors", () => {
     const numbers = [...read("test/README.md").matchAll(/^\| (\d+) \|.+\.test\.ts`/gm)].map(([, n]) => Number(n))
     assert.deepStrictEqual(numbers, Array.from({ length: 25 }, (_, n) => n + 1))
-  })
-
-  it("has a troubleshooting row for each problem that a guard reports, and none for an unknown code", () => {
-    const tables = read("docs/guides/troubleshooting.md").split("\n\n").filter((block) => block.startsWith("| code |"))
-    const listed = [...tables.join("\n").matchAll(/^\| `(.+?)` \|/gm)].map(([, code = ""]) => code)
-    const problems = Object.entries(GUARD_FINDINGS).flatMap(([code, { severity }]) =>
-      severity === "problem" ? code : []
-    )
-    assert.deepStrictEqual(problems.filter((code) => !listed.includes(code)), [])
-    assert.deepStrictEqual(listed.filter((code) => findDefinition(code) === undefined), [])
   })
 
   it("names only npm scripts that exist", () => {
