@@ -36,6 +36,8 @@ export interface Expectation {
   readonly prints?: string
   /** The name of the page's block that shows the standard output. */
   readonly shownAs?: string
+  /** The part of the output that the block shows. By default, all of it. */
+  readonly excerpt?: RegExp
 }
 
 const isReady = ({ failover, groups = [], partitions, source }: FlowStatus): boolean =>
@@ -83,12 +85,18 @@ export class Reader {
     return this.shell.start(line.replace("east-1:9092", east.bootstrap).replace("west-1:9092", west.bootstrap))
   }
 
-  finish(job: ShellJob, { exitCode = 0, prints = "", shownAs }: Expectation = {}): Effect.Effect<void> {
+  finish(
+    job: ShellJob,
+    { excerpt = /[^]*/, exitCode = 0, prints = "", shownAs }: Expectation = {}
+  ): Effect.Effect<void> {
     return Effect.promise(async () => {
       assert.equal(await job.exitCode, exitCode, `unexpected exit code\n${this.shell.transcript}`)
       assert(job.stdout.includes(prints), `"${prints}" was not printed\n${this.shell.transcript}`)
       this.lastOutput = job.stdout
-      if (shownAs !== undefined) this.show(shownAs, job.stdout)
+      if (shownAs === undefined) return
+      const shown = excerpt.exec(job.stdout)?.[0]
+      assert(shown !== undefined, `nothing matches ${excerpt}\n${this.shell.transcript}`)
+      this.show(shownAs, shown)
     })
   }
 

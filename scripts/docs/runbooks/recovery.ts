@@ -15,6 +15,11 @@ import { produce, readPartition, readTopic, type Site, startSites } from "./site
 const setUpPage = "docs/guides/standby.md#Start the standby"
 const page = "docs/guides/recovery.md"
 
+/** The lines of `status` from the verdict to the next step. */
+const FAILOVER_SUMMARY = /^ {2}failover .*\n(?:.+\n)*/m
+/** The verdict's line in the report of `check`, and the first finding under it. */
+const FIRST_FAILOVER_FINDING = /^ {2}failover .*\n {4}\S.*\n(?: {6}.*\n)*/m
+
 interface SecuredSite extends Site {
   readonly acls: EmbeddedAcls
 }
@@ -67,13 +72,13 @@ const prepare = Effect.fnUntraced(function*(scene: Scene) {
   yield* reader.run("check --print-acls")
   yield* reader.finish(yield* reader.shell.start("sh grants.sh"))
   runCalledTools(scene)
-  yield* reader.run("check", { prints: "kafka-configs.sh", shownAs: "check" })
+  yield* reader.run("check", { prints: "kafka-configs.sh", shownAs: "check", excerpt: FIRST_FAILOVER_FINDING })
   yield* reader.paste("kafka-configs.sh")
   runCalledTools(scene)
   const service = yield* reader.start("run")
   yield* reader.waitForCopies("orders", east, west)
   yield* reader.waitUntilReady()
-  yield* reader.run("status", { shownAs: "ready" })
+  yield* reader.run("status", { shownAs: "ready", excerpt: FAILOVER_SUMMARY })
   assertWritable(scene, "east")
   return service
 })
