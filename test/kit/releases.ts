@@ -19,7 +19,8 @@ export const COMMITS = {
   "0.8.0": "f464b55b16228b271ec9e7a0098d7eb9fc001025",
   "0.9.0": "7730833b11389bbddef9c59b16b115dc8ba889ea",
   "0.10.0": "42ea292c2ed712e2a2ccd953230b30b4904a8c25",
-  "0.11.0": "ad5ad7ef43278119e287e9386fe5af5fb1c8192d"
+  "0.11.0": "ad5ad7ef43278119e287e9386fe5af5fb1c8192d",
+  "0.12.0": "b623741cff5e1d49b4c4ff54511805107384c3e0"
 } as const
 
 export type Release = keyof typeof COMMITS
