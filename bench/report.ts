@@ -84,8 +84,9 @@ export const TITLES: Readonly<Record<Peer, string>> = {
   share: "share mode",
   consumer: "consumer mode",
   equal: "`offsets: equal`",
-  mm2: "MirrorMaker 2, at-least-once",
-  "mm2-eos": "MirrorMaker 2, exactly-once"
+  "mm2-eos": "MirrorMaker 2, exactly-once",
+  "at-least-once": "consumer mode, at-least-once",
+  mm2: "MirrorMaker 2, at-least-once"
 }
 
 const COLUMNS = PEERS.flatMap((peer): ReadonlyArray<{ readonly column: Column; readonly title: string }> => [

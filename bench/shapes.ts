@@ -43,15 +43,17 @@ export interface Steady {
   readonly isHeavy?: boolean
 }
 
-/** onceover with the ledger in either group mode or with `offsets: equal`, and MirrorMaker 2 with either guarantee. */
-export const PEERS = ["share", "consumer", "equal", "mm2", "mm2-eos"] as const
+/**
+ * The exactly-once mirrors: onceover with the ledger in either group mode or with `offsets: equal`, and MirrorMaker 2. Then the
+ * at-least-once ones: onceover in consumer mode, and MirrorMaker 2.
+ */
+export const PEERS = ["share", "consumer", "equal", "mm2-eos", "at-least-once", "mm2"] as const
 export type Peer = typeof PEERS[number]
 
 /** How onceover's settings differ from those that `onceover init` writes. */
 export type Variant =
   | "plain"
   | "provenance"
-  | "at-least-once"
   | "6000-records"
   | "1-ms"
   | "10-ms"
@@ -84,7 +86,6 @@ const DEFAULT_BATCH_SIZE = 16_384
 const THREE_RECORDS = 1_720
 const LEDGER_PEERS: ReadonlyArray<Peer> = ["share", "consumer"]
 const REPLICATED = { isReplicated: true }
-const HEADLINE: Partial<Shape> = { ...REPLICATED, peers: [...LEDGER_PEERS, "mm2", "mm2-eos"] }
 
 const backlog = (name: string, codec: Codec, partitions: number, load: Partial<Backlog> = {}): Workload => ({
   name,
@@ -99,7 +100,7 @@ const shape = (name: string, title: string, workload: Workload, rest: Partial<Sh
   title,
   workload,
   variant: "plain",
-  peers: [...LEDGER_PEERS, "mm2"],
+  peers: PEERS.filter((peer) => peer !== "equal"),
   ...rest
 })
 
@@ -129,9 +130,9 @@ const away = (cluster: string): string => `${cluster} ${ROUND_TRIP_MS} ms away`
 
 /** In the order in which they run: the replicated ones first, and then the most important. */
 export const SHAPES: ReadonlyArray<Shape> = [
-  shape("replicas", "16 KB batches, three replicas", usual, HEADLINE),
-  shape("replicas-3rec", "3 records per batch, three replicas", tinyBatches("lz4"), HEADLINE),
-  shape("steady-heavy", "5 MB/s, three replicas", heavy, HEADLINE),
+  shape("replicas", "16 KB batches, three replicas", usual, REPLICATED),
+  shape("replicas-3rec", "3 records per batch, three replicas", tinyBatches("lz4"), REPLICATED),
+  shape("steady-heavy", "5 MB/s, three replicas", heavy, REPLICATED),
   shape("16k-lz4", "16 KB batches", usual),
   shape("small-records", "small records in three partitions", smallRecords),
   shape("far-target", away("target"), usual, { far: "target" }),
@@ -157,7 +158,7 @@ export const SHAPES: ReadonlyArray<Shape> = [
     ...(["source", "target"] as const).map((far) =>
       shape(`steady-far-${far}`, `0.5 MB/s, ${away(far)}`, steady, { far, peers: ["consumer", "mm2"] })
     ),
-    ...(["10-ms", "25-ms", "at-least-once"] as const).map((variant) =>
+    ...(["10-ms", "25-ms"] as const).map((variant) =>
       shape(`steady-${variant}`, `0.5 MB/s, ${variant}`, steady, { variant, peers: LEDGER_PEERS })
     ),
     shape("3rec-lz4", "3 records per batch", tinyBatches("lz4")),

@@ -19,9 +19,15 @@ export interface OnceoverOptions {
   readonly profileFolder: string | undefined
 }
 
+const SETTINGS: Readonly<Record<OnceoverOptions["peer"], object>> = {
+  share: { "group.protocol": "share" },
+  consumer: { "group.protocol": "consumer" },
+  equal: {},
+  "at-least-once": { "group.protocol": "consumer", "delivery.guarantee": "at-least-once" }
+}
+
 const VARIANTS: Partial<Record<Variant, { readonly flow: object; readonly header?: string }>> = {
   provenance: { flow: { "provenance.header.enabled": true }, header: PROVENANCE_HEADER },
-  "at-least-once": { flow: { "delivery.guarantee": "at-least-once" } },
   "6000-records": { flow: { "transaction.max.records": 6_000 } },
   "1-ms": { flow: { "transaction.max.latency.ms": 1 } },
   "10-ms": { flow: { "transaction.max.latency.ms": 10 } },
@@ -125,7 +131,7 @@ export const onceover = (session: Session, options: OnceoverOptions): Program =>
       flows: [{
         ...flow,
         topics: [`${job.sourcePrefix}[0-9]+`],
-        ...peer !== "equal" && { "group.protocol": peer },
+        ...SETTINGS[peer],
         ...variant?.flow,
         ...options.flow
       }]
