@@ -1,6 +1,8 @@
-/** The bytes of a process's report, which the processes of other releases read. Never change the expected bytes. */
+/** The bytes of a process's report and of the leader's verdict, which the processes of other releases read. Never change the expected bytes. */
 import { assert, it } from "@effect/vitest"
 import type { ProcessReport } from "../../src/service/summary/reportFormat.ts"
+import { readStoredVerdict } from "../../src/flow/state/storedVerdict.ts"
+import { listReportedProblems } from "../../src/service/summary/processReport.ts"
 import { ProcessReportRecord } from "../../src/service/processReports.ts"
 
 const subject = { kind: "topic", name: "orders" } as const
@@ -26,4 +28,27 @@ const VALUE = `{"causes":[{"owner":{"name":"partitions","shownAs":"partition"},"
 it("a process's report keeps its bytes", () => {
   assert.deepStrictEqual(ProcessReportRecord.make(["p"], REPORT), [KEY, VALUE])
   assert.deepStrictEqual(ProcessReportRecord.get(new Map([[KEY, VALUE]]), ["p"]), REPORT)
+})
+
+const toCause = (owner: string, shownAs: string, more = "") =>
+  `{"owner":{"name":"${owner}","shownAs":"${shownAs}"},${more}"sinceMs":5,` +
+  `"described":[{"message":"m","remedies":[]}],"named":[],"omitted":0}`
+
+it.each([
+  [toCause("partitions", "partition"), "partition-blocked", "problem"],
+  [toCause("refresh", "stall"), "flow-blocked", "problem"],
+  [toCause("acls", "task"), "task-failed", "risk"],
+  [toCause("masks", "task", `"code":"mask-path-unmatched","severity":"risk",`), "mask-path-unmatched", "risk"],
+  [toCause("refresh", "stall", `"code":"of-a-later-release","severity":"problem",`), "flow-blocked", "problem"]
+])("the stored cause %s has the code %s", (cause, code, severity) => {
+  const report = ProcessReportRecord.get(new Map([[KEY, `{"causes":[${cause}],"leftOut":[]}`]]), ["p"])!
+  const [finding] = listReportedProblems(report, "f", "b")
+  assert.deepInclude(finding, { code, severity, subject: { kind: "flow", name: "f" }, message: "m", instance: "b" })
+})
+
+it("a verdict of 0.12.0 opens whole", () => {
+  const value = `[{"code":"sync-stalled","severity":"problem","subject":{"kind":"flow","name":"f"},"message":"m",` +
+    `"records":null,"remedies":[{"text":"t"}],"cause":{"errorCode":29,"followsOutage":true,"task":"acls"},` +
+    `"outcome":"stops","allow":null,"foundAtMs":1}]`
+  assert.deepStrictEqual(readStoredVerdict(new Map([[`["verdict"]`, value]])).listFindings(), JSON.parse(value))
 })
