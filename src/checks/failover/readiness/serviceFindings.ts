@@ -151,8 +151,8 @@ const referToReaders = (
 }
 
 /**
- * The group's offsets show this for the lanes of every process, but only as often as they are committed. A partition in which the
- * target has rejected a record is stalled at once.
+ * The group's offsets show this for the lanes of every process, but only as often as they are committed. A partition that a
+ * non-retriable error blocks is stalled at once.
  */
 const findStalledPartitions = (view: ServiceView): ReadonlyArray<Finding> => {
   const { file, flow, state } = view
@@ -173,11 +173,7 @@ const findStalledPartitions = (view: ServiceView): ReadonlyArray<Finding> => {
     const advice = state.topicStates.get(topic) === "paused"
       ? { remedies: [{ text: "The topic is paused. To mirror them", command }] }
       : partitions.every(isRejected)
-      ? {
-        remedies: [{
-          text: `"${flow.target}" rejects a record. The status of any process has the error and its remedy`
-        }]
-      }
+      ? { remedies: [{ text: "A record cannot be mirrored. The status of any process has the reason and its remedy" }] }
       : referToReaders(view, partitions)
     return makeFinding("partition-stalled", aboutTopic(topic), message, advice)
   })
@@ -247,7 +243,7 @@ const findStalledGroups = ({ target, taskAges }: FlowState, wallMs: number): Rea
       }, so on "${target}" it would read again at least what it has consumed since`
       const text = `The task "${GROUPS_TASK}" in the flow's status gives the cause`
       return makeFinding("sync-stalled", aboutGroup(group), message, {
-        remedies: [{ text }],
+        remedies: [{ text }, { text: "If the group is not to move, add it to groups.exclude" }],
         cause: { task: GROUPS_TASK }
       })
     })
