@@ -183,7 +183,11 @@ export const adviseOnRejection = (rejection: Rejection): Advice => {
     message: `offset ${offset} ${cause}${explained === null ? "" : ` (${kafkaError(error.code).name})`}`,
     remedies: [
       { text: remedy },
-      ...mayDivert ? [{ text: "To set such records aside, set on.record.refused: deadletter" }] : []
+      ...mayDivert
+        ? [{
+          text: "To set such records aside, set on.record.refused: deadletter and errors.deadletterqueue.topic.name"
+        }]
+        : []
     ]
   }
 }

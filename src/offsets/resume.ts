@@ -31,6 +31,8 @@ export interface ResumePoint {
   readonly bound: BoundName | null
   /** Why it is not exact. */
   readonly reason: string | null
+  /** Set if it is unknown because others write the target topic too, which no later pass changes. */
+  readonly hasOtherWriter?: true
 }
 
 const TARGET_RECREATED =
@@ -144,7 +146,7 @@ export const findResumePoint = (
   const logStart = snapshot.target.starts.get(partitionNameOf(request.target)) ?? 0
   const point = chooseLowest([...listBounds(snapshot, request), ...found], logStart)
   const otherWriter = findOtherWriter(snapshot, request)
-  if (otherWriter !== null) return withhold(point, otherWriter)
+  if (otherWriter !== null) return { ...withhold(point, otherWriter), hasOtherWriter: true }
   const mayBeShared = point.bound === "unlisted-record" &&
     snapshot.isShared(request.target.topic, request.topic.sourceId) === null
   return mayBeShared ? { ...point, reason: MAYBE_SHARED } : point

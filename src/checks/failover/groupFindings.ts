@@ -156,8 +156,12 @@ export const findGroupsWithoutSync = (snapshot: FailoverSnapshot): ReadonlyArray
   const { flow, groups, records } = snapshot
   if (flow.offsets.syncGroups || !mapsTargetOffsets(flow)) return []
   const moved = readMovedGroups(records)
-  const ids = listAffectedGroups(snapshot, knownOr(groups, null)?.groups ?? [])
-    .filter(({ exclusion, id }) => exclusion === null && !moved.has(id)).map(({ id }) => id)
+  const { groups: listed = [], offsets = [] } = knownOr(groups, null) ?? {}
+  const byGroup = Map.groupBy(offsets, ({ group }) => group)
+  // Group sync would not help a group that reads only two-way or shared topics. `group-not-movable` has its remedy.
+  const cannotSync = (id: string) => byGroup.get(id)?.every(({ obstacle }) => obstacle === "other-writer") === true
+  const ids = listAffectedGroups(snapshot, listed)
+    .filter(({ exclusion, id }) => exclusion === null && !moved.has(id) && !cannotSync(id)).map(({ id }) => id)
   if (ids.length === 0) return []
   const message = `the flow does not sync group offsets, so after an outage of "${flow.source}", ${
     ids.length === 1 ? "group" : "the groups"

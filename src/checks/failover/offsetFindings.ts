@@ -99,6 +99,9 @@ const adviseOnStuck = (
   const local = stuck.find(({ obstacle }) => obstacle === "local")
   if (local !== undefined) return adviseOnLocalGroup({ file, flow }, group, { isRunning: local.isRunning === true })
   if (stuck.some(({ obstacle }) => obstacle === "acl")) return [{ text: "Grant that ACL, which a commit needs" }]
+  if (stuck.some(({ obstacle }) => obstacle === "other-writer")) {
+    return [{ text: "Add the group to groups.exclude, and reset it by timestamp after a failover" }]
+  }
   if (stuck.some(({ state }) => state === "active")) {
     return [{ text: "Stop its consumers there" }, adviseOnUnannouncedMove(file, flow, group)]
   }

@@ -134,7 +134,8 @@ export const deletedOrigin: Guard = {
     const remedies = [
       {
         text:
-          `To restore them, stop the flow from "${flow.target}" and set provenance.header.enabled: false on this one. Afterwards, set on.topic.recreated: new-topic on the stopped flow, or it will duplicate them`
+          `To restore them, stop the flow from "${flow.target}", remove it from this file, and set provenance.header.enabled: false on this one. ` +
+          "Before that flow runs again, enable the header again, and give that flow on.topic.recreated: new-topic, or it will duplicate them"
       },
       { text: "To leave them out, set on.target.recreated: continue" },
       { text: `If "${flow.target}" never had them, another cluster has its id. ${SET_CLUSTER_ID}` }

@@ -4,6 +4,9 @@ import { loopsBack } from "../../topics/topology.ts"
 import type { Guard } from "./guard.ts"
 import { aboutTopic, makeFinding } from "../../flow/findings/finding.ts"
 
+const ADD_HEADER = { text: "To mirror both ways, set provenance.header.enabled: true" }
+const EXCLUDE = { text: "To mirror one way, add the topic to topics.exclude of one flow" }
+
 export const endlessLoops: Guard = {
   task: "loops",
   subject: "for replication loops",
@@ -18,7 +21,7 @@ export const endlessLoops: Guard = {
           "endless-loop",
           aboutTopic(topic.source),
           `topic ${topic.source} loops back to "${flow.source}" from ${topic.target} through other flows of this file, so its records are copied endlessly: provenance.header.enabled is false`,
-          { remedies: [{ text: "Enable it, or exclude the topic from one flow" }] }
+          { remedies: [ADD_HEADER, EXCLUDE] }
         )
       )
     }))

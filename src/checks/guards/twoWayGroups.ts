@@ -14,12 +14,14 @@ export const twoWayGroups: Guard = {
     const isTwoWay = yield* findTwoWayTopics(config, flow, clusters, topics)
     const names = topics.map(({ source }) => source).filter(isTwoWay)
     if (names.length === 0) return NO_FINDINGS
-    const text =
-      "After a failover, reset their groups by timestamp. Set sync.group.offsets.enabled: false to silence this warning"
+    // The groups of the flow's other topics need the sync.
+    const silence = names.length < topics.length
+      ? ""
+      : ". Set sync.group.offsets.enabled: false to silence this warning"
     const message = `group offsets are not synced for topics that are mirrored both ways: ${listTopics(names)}`
     const others = new Set((yield* findMirroredBack(config, flow, clusters, topics)).values())
     const remedies = [
-      { text },
+      { text: `After a failover, reset their groups by timestamp${silence}` },
       ...[...others].map((name) => ({ text: `If flow ${name} will not run again, run onceover retire with its file` }))
     ]
     return { findings: [makeFinding("two-way-groups", aboutFlow(flow.name), message, { remedies })] }

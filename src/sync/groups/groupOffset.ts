@@ -31,9 +31,9 @@ export interface GroupAhead {
 
 /**
  * Why an offset is not committed until an operator acts: the target's group of that id has another type or a life of its own
- * (localGroups.ts), or the mirror lacks an ACL.
+ * (localGroups.ts), the mirror lacks an ACL, or others write the target topic too.
  */
-export type CommitObstacle = "type" | "local" | "acl"
+export type CommitObstacle = "type" | "local" | "acl" | "other-writer"
 
 export interface GroupOffset {
   readonly group: string

@@ -54,6 +54,7 @@ export const describePoint = (
   reason: point.reason,
   isHeld: point.bound === "foreign-record",
   state: point.offset === null ? "unmapped" as const : "behind" as const,
+  ...point.hasOtherWriter && { obstacle: "other-writer" as const },
   ...translateMetadata(source.metadata, hasEqualOffsets && point.offset === source.offset)
 })
 

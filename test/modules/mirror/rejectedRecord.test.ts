@@ -34,7 +34,7 @@ describe("a record that is too large", () => {
   it("is named with its size, the limit and the remedies", () => {
     assert.strictEqual(
       message(10, limit, { source: rec(812, "x".repeat(1_330)) }),
-      "offset 812 is 1.4 kB, above max.message.bytes (1 kB) of east.orders (MESSAGE_TOO_LARGE). Raise max.message.bytes of east.orders on the target. To set such records aside, set on.record.refused: deadletter"
+      "offset 812 is 1.4 kB, above max.message.bytes (1 kB) of east.orders (MESSAGE_TOO_LARGE). Raise max.message.bytes of east.orders on the target. To set such records aside, set on.record.refused: deadletter and errors.deadletterqueue.topic.name"
     )
     assert.include(message(10, {}), "above max.message.bytes of east.orders")
     assert.include(message(10, limit, { bytes: 1_001 }), "is 1001 bytes, above max.message.bytes (1000 bytes)")
