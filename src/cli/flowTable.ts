@@ -17,7 +17,7 @@ export const hasTopics = (flow: FlowStatus): boolean => !hasNoTopics(flow)
 
 const rankFlow = (flow: FlowStatus): number => {
   const trouble = findTrouble(flow)
-  if (trouble !== undefined) return trouble.severity === "warning" ? 3 : 4
+  if (trouble !== undefined) return trouble.severity === "problem" ? 4 : 3
   return flow.offline !== undefined ? 2 : Number(flow.summary.isPromoted || flow.state !== "running")
 }
 

@@ -38,8 +38,8 @@ const renderCauses = ({ causes, nextSteps }: SummaryStatus, detail: Detail, wall
   ]
   if (causes.length === 0) return renderSteps(nextSteps)
   if (causes.length === 1) return causes.flatMap((cause) => renderCause(cause.severity, cause))
-  const { problem = [], warning = [] } = Object.groupBy(causes, ({ severity }) => severity)
-  const shown = [...problem, ...takeShown(warning, detail)]
+  const problems = causes.filter(({ severity }) => severity === "problem")
+  const shown = [...problems, ...takeShown(causes.slice(problems.length), detail)]
   return [
     ...shown.map(({ headline, severity }) => label(severity, [headline])),
     ...shown.length === causes.length ? [] : [label("", [describeRest(causes.length - shown.length)])],

@@ -1,12 +1,12 @@
 /** The part of /status with which the status page and `onceover status` open. It is public API, but its sentences may be reworded. */
 import { Schema } from "effect"
-import { AdviceStatus } from "./failoverStatus.ts"
+import { AdviceStatus, FindingStatus } from "./failoverStatus.ts"
 
 export const CauseStatus = Schema.Struct({
   /** The code of the finding that gives the headline. A service of release 0.12.0 sends none. */
   code: Schema.optionalKey(Schema.String),
-  /** A problem stops records or a failover. */
-  severity: Schema.Literals(["problem", "warning"]),
+  /** That of its most severe finding: a problem or a risk. A service of release 0.12.0 calls every lesser cause a warning. */
+  severity: FindingStatus.fields.severity,
   headline: Schema.String,
   /** When this process first noticed it, in ISO 8601. */
   since: Schema.String,

@@ -80,7 +80,9 @@ const makeCheck = Effect.gen(function*() {
     Effect.catch(({ message }) => {
       const check = isFailoverDisabled(flow) ? "the check of the copies" : "the failover check"
       const failure = makeFinding("step-failed", aboutFlow(flow.name), `${check} failed: ${message}`)
-      return Effect.succeed({ findings: judgeForFlow(flow, [failure]), locations: null })
+      // Without a failover to prepare, a failed check stops nothing.
+      const severity = flow.isFailoverEnabled ? failure.severity : "risk"
+      return Effect.succeed({ findings: judgeForFlow(flow, [{ ...failure, severity }]), locations: null })
     })
   )
 })

@@ -244,7 +244,7 @@ export const strayWrite = (topic: string): FailoverStatus["findings"][number] =>
   const message = `${topic} has records on "west" that the flow did not write`
   return {
     code: "records-on-standby",
-    severity: "risk",
+    severity: "problem",
     subject: { kind: "topic", name: topic },
     message,
     records: 7,
@@ -302,7 +302,7 @@ const makeShopFlow = (n: number, kind: "sales" | "prices"): Flow => {
     partitions: [partition(kind, 0, { lag: null, lastKnownLag: 3 })]
   }
   const headline = `"${shop}" is offline`
-  const cause = { severity: "warning", headline, since: offline.since, mayBeOlder: false, isOffline: true } as const
+  const cause = { severity: "risk", headline, since: offline.since, mayBeOlder: false, isOffline: true } as const
   const causes = [{ ...cause, evidence: null, symptoms: [], remedyLines: [] }]
   return { ...stopped, summary: { ...summarize(status(stopped), stopped), causes } }
 }

@@ -11,7 +11,7 @@ export const FLOW_FINDINGS = {
     headline: () => "a step or a check has failed",
     remedy: "Fix that cause. The flow repeats the check by itself",
     about:
-      "A step of the command failed, for example because a cluster did not respond. Fix the cause, and run the command again."
+      "A step of the command failed, for example because a cluster did not respond. Fix the cause, and run the command again. A running flow repeats its check by itself. If it prepares no failover, the finding is only a risk."
   },
   "not-checked": {
     ...UNREAD,

@@ -18,7 +18,7 @@ export const RUNNING_FINDINGS = {
     precedence: 5,
     headline: ({ state }) => `the flow ${state === "stopped" ? "has" : "is"} ${state}`,
     about:
-      "The flow is starting, retrying or stopping. Fix the cause that the message gives, and it continues by itself."
+      "The flow is retrying, or is slow to start or stop, which is only a risk. Fix the cause that the message gives, and it continues by itself."
   },
   "flow-blocked": {
     ...RUNNING,
@@ -82,7 +82,7 @@ export const RUNNING_FINDINGS = {
     severity: "problem",
     isOutage: true,
     about:
-      "Brokers of a cluster cannot be used. They are unreachable or silent, or reject the login. Check them, the network and the credentials. The flow continues by itself."
+      "Brokers of a cluster cannot be used. They are unreachable or silent, or reject the login. Check them, the network and the credentials. The flow continues by itself. While the other brokers do all the work, it is only a risk."
   },
   "target-cluster-changed": {
     ...RUNNING,

@@ -105,19 +105,19 @@ interface BlockDetails extends Partial<Pick<Finding, "cause" | "remedies">> {
 /** The lanes already log why a cluster does not respond. */
 export const FAILOVER_CHECK: ProblemOwner = {
   name: "failover",
-  chooseLevel: ({ code, severity }) =>
-    severity === "problem" && findDefinition(code)?.kind !== "failure" ? "warn" : null
+  chooseLevel: (finding) =>
+    "outcome" in finding && finding.outcome === "stops" && findDefinition(finding.code)?.kind !== "failure"
+      ? "warn"
+      : null
 }
 
-/** A finding is a problem if it would stop `promote`. A growing count of records does not make it another cause. */
+/** A growing count of records does not make a finding another cause. */
 export const toFailoverProblem = (finding: FailoverStatus["findings"][number]): Finding => {
-  const { cause, code, outcome, severity, subject } = finding
-  const judged = outcome === "stops" ? "problem" : severity === "problem" ? "risk" : severity
+  const { cause, code, subject } = finding
   return {
     ...finding,
     // A leader that runs a later release may have stored another code, so the store uses `findDefinition`.
     code: code as FindingCode,
-    severity: judged,
     ...cause === undefined && { id: isAboutService(code) ? code : subject.name }
   }
 }

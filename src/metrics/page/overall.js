@@ -2,7 +2,7 @@
 
 /** @import { StatusInput } from "../status.ts" */
 
-export const TONES = { problem: "bad", warning: "warn", ok: "good", unknown: "idle" }
+export const TONES = { problem: "bad", risk: "warn", warning: "warn", ok: "good", unknown: "idle" }
 
 /** @typedef {StatusInput["flows"][number]} Flow */
 
@@ -12,7 +12,7 @@ export const findTrouble = ({ summary }) => summary.causes.find(({ isOffline }) 
 /** @param {Flow} flow */
 const rankFlow = (flow) => {
   const trouble = findTrouble(flow)
-  if (trouble !== undefined) return trouble.severity === "warning" ? 3 : 4
+  if (trouble !== undefined) return trouble.severity === "problem" ? 4 : 3
   return flow.offline !== undefined ? 2 : Number(flow.state !== "running")
 }
 

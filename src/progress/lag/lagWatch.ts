@@ -1,5 +1,5 @@
 /** Polls the lag, and keeps its gauges true: a partition that the source has not reported lately has no lag gauge. */
-import { Clock, Effect, Result, Schedule } from "effect"
+import { Clock, Effect, Schedule } from "effect"
 import type { FlowMetrics } from "../../metrics/flowMetrics.ts"
 import type { EndOffsets } from "../../kafka/admin/endOffsets.ts"
 import { skipAvoidedBrokers } from "../../kafka/wire/avoidedBrokers.ts"
@@ -7,8 +7,8 @@ import { partitionIndexes } from "../../kafka/wire/partitionName.ts"
 import { nameBeforeRouting } from "../../mirror/transforms/routed.ts"
 import { observeLag, type ProgressTracker } from "./lag.ts"
 import { LagAges } from "./lagAge.ts"
-import { aboutFlow, findCause, type Finding, makeFinding } from "../../flow/findings/finding.ts"
-import type { FindingCause } from "../../metrics/failoverStatus.ts"
+import { aboutFlow, findCause, makeFinding } from "../../flow/findings/finding.ts"
+import { runCheck } from "../../flow/status/periodicCheck.ts"
 import { NOT_LOGGED, type ProblemOwner } from "../../flow/status/problems.ts"
 import { CurrentPace } from "../../util/pace.ts"
 
@@ -51,9 +51,6 @@ const forgetRemoved = ({ state, topics }: ProgressTracker, metrics: LagMetrics):
 /** Owns the reasons why the last poll failed or missed a broker. The finding lag-unknown reports them once they matter. */
 export const LAG_POLL: ProblemOwner = { name: "lag", isHidden: true, chooseLevel: NOT_LOGGED }
 
-const reportUnpolled = (flow: string, message: string, cause: FindingCause): Finding =>
-  makeFinding("lag-unknown", aboutFlow(flow), message, { cause })
-
 export const watchLag = (parts: ProgressTracker, metrics: LagMetrics): Effect.Effect<never> => {
   const { state } = parts
   const ages = new LagAges(parts, LAG_INTERVAL_MS)
@@ -74,24 +71,22 @@ export const watchLag = (parts: ProgressTracker, metrics: LagMetrics): Effect.Ef
   let ends: EndOffsets | null = null
   const poll = Effect.gen(function*() {
     const before = polls++ % POLLS_PER_FULL_POLL === 0 ? null : ends
-    const result = yield* Effect.result(skipAvoidedBrokers(observeLag(parts, before)))
-    ends = Result.getOrNull(result)
-    const failure = Result.isFailure(result) ? result.failure : result.success?.failure
-    const unusable = Result.isFailure(result) ? [] : parts.cluster.problems()
+    ends = null
+    ends = yield* skipAvoidedBrokers(observeLag(parts, before))
     // A broker that is down comes first, because the others then respond with errors too.
-    state.problems.report(LAG_POLL, [
-      ...unusable.map(({ address, message }) => reportUnpolled(state.name, message, { broker: address })),
-      ...failure === undefined ? [] : [reportUnpolled(state.name, failure.message, findCause(failure))]
-    ])
-    // Also after a failure: the records that were waiting keep getting older.
-    seconds = yield* ages.update()
+    return [
+      ...parts.cluster.problems().map(({ address, message }) => ({ message, cause: { broker: address } })),
+      ...ends?.failure === undefined ? [] : [{ message: ends.failure.message, cause: findCause(ends.failure) }]
+    ].map(({ cause, message }) => makeFinding("lag-unknown", aboutFlow(state.name), message, { cause }))
   })
 
-  // A silent broker holds a poll for much longer than the last result is valid.
+  // A silent broker holds a request for much longer than the last result is valid.
   const publishMeanwhile = Effect.schedule(publish, Schedule.spaced(LAG_INTERVAL_MS))
-  return Effect.raceFirst(poll, publishMeanwhile).pipe(
+  const check = Effect.raceFirst(poll, Effect.andThen(publishMeanwhile, Effect.never))
+  // Also after a failure: the records that were waiting keep getting older.
+  const wait = Effect.raceFirst(Effect.map(ages.update(), (ofTopics) => seconds = ofTopics), publishMeanwhile).pipe(
     Effect.andThen(publish),
-    Effect.andThen(CurrentPace.use(({ isIdle }) => Effect.sleep(isIdle ? IDLE_LAG_INTERVAL_MS : LAG_INTERVAL_MS))),
-    Effect.forever
+    Effect.andThen(CurrentPace.use(({ isIdle }) => Effect.sleep(isIdle ? IDLE_LAG_INTERVAL_MS : LAG_INTERVAL_MS)))
   )
+  return runCheck(state, { owner: LAG_POLL, failureCode: "lag-unknown", check, wait })
 }

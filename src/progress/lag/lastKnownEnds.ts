@@ -74,7 +74,7 @@ export const watchAndStoreLag = (
   { controlLog, follower, leadership }: LagStore,
   metrics: LagMetrics
 ): Effect.Effect<never> => {
-  const { log, state, topics } = progress
+  const { state, topics } = progress
   const samples = new Map<string, Sample>()
 
   const onEnds = Effect.fnUntraced(function*(found: EndOffsets) {
@@ -105,9 +105,8 @@ export const watchAndStoreLag = (
       if (decision === "delete") changes.push(planSourceEnds(topic, null))
     }
     yield* controlLog.write(changes)
-  }).pipe(
-    Effect.catch(({ message }) => Effect.sync(() => log("debug", `could not store the last known lag: ${message}`)))
-  )
+  })
 
-  return Effect.raceFirst(watchLag({ ...progress, onEnds }, metrics), repeatAfterRest(store, POLL_MS))
+  // The finding control-topic-unusable reports a control topic that cannot be written.
+  return Effect.raceFirst(watchLag({ ...progress, onEnds }, metrics), repeatAfterRest(Effect.ignore(store), POLL_MS))
 }

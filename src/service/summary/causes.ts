@@ -99,7 +99,7 @@ const toCause = (facts: SummaryFacts, first: Symptom, all: ReadonlyArray<Symptom
   const advice = listAdvice(facts, first, all)
   return {
     code: first.finding.code,
-    severity: all.some(({ severity }) => severity === "problem") ? "problem" : "warning",
+    severity: all.some(({ finding }) => finding.severity === "problem") ? "problem" : "risk",
     headline: makeHeadline([first.finding, ...ofKind], facts.flow),
     ...dateCause(facts, all.reduce((earliest, { finding }) => Math.min(earliest, findOnset(finding)), Infinity)),
     evidence: advice[0] ?? null,

@@ -25,7 +25,7 @@ const restateUnprotected = (facts: SummaryFacts, cause: Cause): Cause => {
   return {
     ...cause,
     code: UNPROTECTED,
-    severity: "warning",
+    severity: "problem",
     ...found && dateCause(facts, found.sinceMs),
     headline: `"${target}" is the primary, and it is unprotected`,
     evidence: { code: UNPROTECTED, message: `it has no standby while "${source}" is down`, remedyLines },
@@ -59,7 +59,7 @@ const restateOffline = ({ flow, makeCommand }: SummaryFacts, cause: Cause): Caus
   return {
     ...cause,
     code: "site-offline",
-    severity: "warning",
+    severity: "risk",
     headline: `${site} is offline`,
     isOffline: true,
     remedyLines

@@ -117,7 +117,7 @@ const toOutageCause = (facts: SummaryFacts, outage: Outage, symptoms: ReadonlyAr
   return {
     end,
     code: first.code,
-    severity: isTotal || symptoms.some(({ severity }) => severity === "problem") ? "problem" : "warning",
+    severity: isTotal || symptoms.some(({ finding }) => finding.severity === "problem") ? "problem" : "risk",
     headline: describeOutage(facts, outage),
     ...hasLastResponse
       ? { ...dateCause(facts, Math.min(sinceMs, lastResponseMs)), mayBeOlder: false }

@@ -1,4 +1,5 @@
 /** Says whether a failover would work now. Pure. */
+import { countBySeverity } from "../../flow/findings/policy.ts"
 import type { AnswerStatus } from "../../metrics/summaryStatus.ts"
 import { formatSpan, listFirst } from "../../util/text.ts"
 import { needsAttention, type OpenFinding, selectBlocking } from "../../flow/status/problems.ts"
@@ -35,7 +36,7 @@ const judgeForced = (
     : {
       severity: "warning",
       verdict: "yes, with --force",
-      details: [need, "No problem is open from before the outage."]
+      details: [need, "No finding is open from before the outage."]
     }
 }
 
@@ -58,7 +59,7 @@ const judgePlanned = (facts: SummaryFacts): AnswerStatus => {
   const stopping = open.filter(({ outcome }) => outcome === "stops")
   const checked = `Checked ${formatSpan((wallMs - Date.parse(failover.at)) / 1000)} ago.`
   if (stopping.length > 0) {
-    const verdict = `NOT ready: ${countOf(stopping.length, "problem")}`
+    const verdict = `NOT ready: ${countBySeverity(stopping)}`
     return { severity: "problem", verdict, details: [checked] }
   }
   const isPlanned = !hasFinding(flow, "failover-unplanned")
@@ -71,7 +72,7 @@ const judgePlanned = (facts: SummaryFacts): AnswerStatus => {
   const verdict = isPlanned ? "ready" : "not planned"
   return {
     severity: open.some(needsAttention) ? "warning" : isPlanned ? "ok" : "unknown",
-    verdict: open.length > 0 ? `${verdict}, with ${countOf(open.length, "warning")}` : verdict,
+    verdict: open.length > 0 ? `${verdict}, with ${countBySeverity(open)}` : verdict,
     details: [checked]
   }
 }

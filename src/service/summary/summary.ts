@@ -23,7 +23,7 @@ import {
 } from "../../flow/findings/grouping.ts"
 import { listFirst } from "../../util/text.ts"
 import { layOutRemedies, toAdviceStatus } from "../../flow/findings/remedy.ts"
-import { describeJudged } from "../../flow/findings/policy.ts"
+import { compareSeverity, describeJudged } from "../../flow/findings/policy.ts"
 import { FAILOVER_CHECK } from "../../flow/status/flowState.ts"
 import { type Cause, groupByCause } from "./causes.ts"
 import { attributeToDenials } from "./deniedTopics.ts"
@@ -40,7 +40,7 @@ export const summarizeFlow = (facts: SummaryFacts): SummaryStatus => {
     // The opposite direction reports the same outage, and only there does it stop anything.
     .filter(({ end }) => end === undefined || !isDormant(facts))
     .map((cause) => restateCause(facts, cause))
-    .sort((a, b) => Number(a.severity === "warning") - Number(b.severity === "warning"))
+    .sort(compareSeverity)
   const obstacles = unexplained.map(({ finding }) => finding).filter((one) => isFrom(FAILOVER_CHECK, one))
   const [warnings, notes] = [listWarnings(facts), listNotes(facts.flow)]
   return {

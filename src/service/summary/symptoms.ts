@@ -5,7 +5,6 @@
 import { findDefinition } from "../../catalog/catalog.ts"
 import { kafkaError } from "../../kafka/wire/protocol/kafkaErrors.ts"
 import type { AdviceStatus } from "../../metrics/failoverStatus.ts"
-import type { CauseStatus } from "../../metrics/summaryStatus.ts"
 import { aboutFlow, makeFinding, nameSubject } from "../../flow/findings/finding.ts"
 import { compareSize } from "../../flow/findings/grouping.ts"
 import { toAdviceStatus } from "../../flow/findings/remedy.ts"
@@ -22,7 +21,6 @@ export interface Symptom {
   readonly finding: OpenFinding
   /** What is shown under the headline. Null if the headline says it all. */
   readonly advice: AdviceStatus | null
-  readonly severity: CauseStatus["severity"]
   /** The clusters whose outage can have this symptom. */
   readonly follows: ReadonlyArray<FlowEnd>
   /** Symptoms of one kind share a headline. */
@@ -74,14 +72,12 @@ const toStateFinding = ({ flow: { name, state } }: SummaryFacts, reason: OpenFin
 
 const toSymptom = (facts: SummaryFacts, reported: OpenFinding): Symptom => {
   const finding = isFrom(FLOW_STATE, reported) ? toStateFinding(facts, reported) : reported
-  const { code, instance, message, owner, severity } = finding
+  const { code, instance, message } = finding
   const where = instance === undefined ? "" : ` in instance ${instance}`
   const prefix = findDefinition(code)?.blocks === "partition" ? `${nameSubject(finding)}${where}: ` : ""
   return {
     finding,
     advice: message === "" ? null : toAdviceStatus({ ...reported, message: prefix + message }),
-    // If a task's finding stops records or a failover, another finding reports that.
-    severity: severity === "problem" && owner.isTask !== true ? "problem" : "warning",
     follows: listFollowed(finding),
     kind: identifyKind(finding),
     links: [...new Set([reported, finding].flatMap(listLinks))]

@@ -76,7 +76,7 @@ describe("a flow's summary", () => {
     const [, opening = ""] = text.split("\n\n")
     assert.match(
       opening,
-      /^.*\n  failover   NOT ready[^]*\n  at risk [^]*(\n  problem .{10,80}){4}\n  warning .{10,80}$/
+      /^.*\n  failover   NOT ready[^]*\n  at risk [^]*(\n  problem .{10,80}){4}\n  risk .{10,80}$/
     )
     for (const name of ["nightly", "billing", "topic-3", "topic-7", "topic-9", "topic-12"]) {
       assert.include(opening, name)

@@ -28,12 +28,13 @@ describe("a warning", () => {
   it.each(FINDING_CODES.filter((code) => CATALOG[code].severity === "warning" || CATALOG[code].raisesNoAlert))(
     "of %s makes no headline",
     (code) => {
-      const facts = addFindings(WELL, warnOf("logs", 7, code))
+      const { severity } = CATALOG[code]
+      const facts = addFindings(WELL, { ...warnOf("logs", 7, code), severity })
       assert.match(render(facts), /^Every flow is running\./)
       assert.include(render(facts), `[${code}] logs differs by 7`)
       assert.notMatch(render(facts), /Keep them|Delete them/)
       assert.strictEqual(describeOverall(toDocument(facts)).tone, "good")
-      assert.include(summarizeFlow(facts).failover, { severity: "ok", verdict: "ready, with 1 warning" })
+      assert.include(summarizeFlow(facts).failover, { severity: "ok", verdict: `ready, with 1 ${severity}` })
     }
   )
 

@@ -207,7 +207,7 @@ describe("a standby", () => {
     const text = renderPromote({ ok: true, force: true, dryRun: true, flows: dryRun.flows })
     assert.match(text, /found at \S+Z: user billing cannot log in .*\n.*run:\n +kafka-configs\.sh/)
     assert.match(text, /the service last reported at \S+Z \(\d+ s ago\); every group was synced at \S+Z or later/)
-    assert.notMatch(text, /No problem|user fixed/)
+    assert.notMatch(text, /No finding|user fixed/)
     for (let attempt = 0; attempt < 2; attempt++) {
       assert.lengthOf(listCodes(yield* world.run("promote --force")).filter((code) => code === "user-missing"), 1)
     }
