@@ -33,6 +33,7 @@ and run its commands in their order.
 With \`--json\`, each entry of \`findingDetails\`, and of \`runFindings\` in \`check\`, has the \`code\`, the \`severity\`, the \`subject\` (a flow, topic, group or principal), the
 \`message\`, the number of affected \`records\` or null, and the \`remedies\`. A remedy that is a command has its arguments in \`command\`.
 Remedies are alternatives, except that one with \`continues: true\` is the next step of the one before it.
+In \`/status\`, each entry of \`summary.causes\` has the \`code\` of its headline, and its \`evidence\` and \`symptoms\` have their own.
 On a cluster with TLS or SASL, a remedy that runs one of Kafka's tools expects an administrator's client settings in \`ALIAS-admin.properties\`.
 `
 

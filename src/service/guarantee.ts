@@ -107,7 +107,8 @@ export const openGuarantee = Effect.fnUntraced(function*(
     }
   }
   const listener: StartListener<RefusalError> = {
-    refuse: (_, error) => Effect.fail(error),
+    // The status shows the error under the code with which `check` announces it.
+    refuse: ([finding], error) => Effect.fail(Object.assign(error, { finding })),
     warn: (finding) => log(finding.severity === "problem" ? "error" : "warn", describeForLog(finding))
   }
   const choice = (yield* examineStart({ config, flow, clusters }, hooks, listener))?.choice

@@ -103,7 +103,6 @@ const ADOPTION: ProblemOwner = { name: "new topics", isTask: true }
 export const BLOCKED_TOPICS: ProblemOwner = { name: "topics", chooseLevel: NOT_LOGGED }
 const UNMIRRORED: ProblemOwner = {
   name: "unmirrored topics",
-  isHidden: true,
   describeEnd: (subjects) => `${subjects}: the reason not to mirror has ended`
 }
 
@@ -409,12 +408,24 @@ export class FlowTopics {
     const { problems } = state
     for (const finding of describeExamined(flow, found.claims)) log("warn", describeForLog(finding))
     for (const { reason, topic } of found.recreated) problems.announce("a topic was recreated", "warn", topic, reason)
-    problems.report(UNMIRRORED, [
-      ...found.paused.map(({ reason, topic }) => makeFinding("source-recreated", aboutTopic(topic), reason)),
-      ...[...found.problems, ...found.leftOut].map(({ reason, topic }) =>
-        makeFinding("topic-left-out", aboutTopic(topic), `topic ${topic} is not mirrored: ${reason}`)
-      )
-    ])
+    const toFinding = ({ code = "topic-left-out", reason, topic }: TopicProblem) =>
+      makeFinding(code, aboutTopic(topic), `topic ${topic} is not mirrored: ${reason}`)
+    const { coded = [], others = [] } = Object.groupBy(
+      found.problems,
+      ({ code }) => code === undefined ? "others" : "coded"
+    )
+    problems.report(
+      { ...UNMIRRORED, name: "left-out topics", isHidden: true },
+      [...others, ...found.leftOut].map(toFinding)
+    )
+    problems.report(
+      UNMIRRORED,
+      [
+        ...found.paused.map(({ reason, topic }) => makeFinding("source-recreated", aboutTopic(topic), reason)),
+        ...coded.map(toFinding)
+        // The summary lists them under the finding that blocks the flow.
+      ].map((finding) => ({ ...finding, id: finding.message, cause: { task: BLOCKED_TOPICS.name } }))
+    )
     this.#reportAdded(found.topics.filter((topic) => !before.has(topic.source)))
     for (const topic of found.topics) {
       const previous = before.get(topic.source)

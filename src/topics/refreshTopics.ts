@@ -26,6 +26,7 @@ import { partitionNames } from "../kafka/wire/partitionName.ts"
 import { isRetriable } from "../kafka/wire/retry.ts"
 import { type TargetResolution, resolveTargetTopic } from "./topicIds.ts"
 import { type CreationHooks, ensureTopics } from "../kafka/admin/topicPlan.ts"
+import { classifyRejection } from "./rejectedTopics.ts"
 import { type MirroredTopic, selectTopics, type TopicProblem } from "./selectTopics.ts"
 import { hasSelectionMoved, makeDirectionFilter } from "../flow/state/directions.ts"
 import { readAdoption } from "./adoption.ts"
@@ -463,7 +464,9 @@ export const refreshTopics = Effect.fn("topicPass")(function*(
     problems: [
       ...topics.flatMap((topic) => {
         const error = failed.get(topic.target)
-        return error === undefined ? [] : [{ topic: topic.source, reason: error.message }]
+        if (error === undefined) return []
+        const code = classifyRejection(error, { areAllFailed: usable.length === 0, exists: onTarget.has(topic.target) })
+        return [{ topic: topic.source, reason: error.message, code } as const]
       }),
       ...waiting,
       ...contested,

@@ -4,6 +4,7 @@
  * The file's patterns select them (naming.ts). A selected topic is still left out if it is "remote", which means a copy of one of
  * the target's topics, or if the flow itself writes it. Mirroring either would be a loop.
  */
+import type { FindingCode } from "../catalog/catalog.ts"
 import { Effect } from "effect"
 import { findTopics } from "../kafka/admin/findTopics.ts"
 import type { Cluster, TopicMetadata } from "../kafka/wire/cluster.ts"
@@ -26,6 +27,8 @@ export interface MirroredTopic extends RoutedTopic {
 export interface TopicProblem {
   readonly topic: string
   readonly reason: string
+  /** The code with which `check` announces it, unless a guard or a task reports that code. */
+  readonly code?: FindingCode
 }
 
 const REMOTE = "it was a copy from the target when this flow first saw it; name it in topic.mapping to mirror it anyway"

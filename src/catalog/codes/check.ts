@@ -101,6 +101,7 @@ export const CHECK_FINDINGS = {
   "topic-unavailable": {
     ...RUN,
     severity: "risk",
+    follows: ["source", "target"],
     about: "The flow could not create, read or write a topic now. It would mirror the other topics, and keep trying."
   },
   "protection-incomplete": {

@@ -60,6 +60,7 @@ export const makeAdvisedError = <E extends object>(Type: new(fields: { what: str
 export const toAdvice = (error: Pick<Error, "message"> & { readonly advice?: Advice }): Advice =>
   error.advice ?? { message: error.message, remedies: [] }
 
-/** The finding that `makeAdvisedError` was given, if it was given one. */
-export const findFindingIn = (error: Pick<Error, "message"> & { readonly advice?: Advice | Finding }): Finding | null =>
-  error.advice !== undefined && "code" in error.advice ? error.advice : null
+/** The finding that the error stands for: the one that `makeAdvisedError` was given, or the one that has refused a start. */
+export const findFindingIn = (
+  { advice, finding }: Pick<Error, "message"> & { readonly advice?: Advice | Finding; readonly finding?: Finding }
+): Finding | null => finding ?? (advice !== undefined && "code" in advice ? advice : null)

@@ -84,7 +84,10 @@ export const hasFinding = ({ failover }: ReportedFlow, wanted: FindingCode): boo
 
 /** The findings about promoted topics that have records on the source which were never mirrored. */
 export const listStranded = ({ failover }: ReportedFlow) =>
-  failover?.findings.filter(({ code }) => code === "records-past-cut") ?? []
+  failover?.findings.filter(({ code }) => {
+    const { kind, lacks } = findDefinition(code) ?? {}
+    return kind === "stranded" && lacks !== undefined
+  }) ?? []
 
 export const countOf = (count: number, one: string, several?: string): string =>
   pluralize(count.toLocaleString("en-US"), one, several)

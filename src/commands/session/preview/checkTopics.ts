@@ -19,6 +19,7 @@ import {
   validateTopicPlan
 } from "../../../kafka/admin/topicPlan.ts"
 import type { TopicMetadata } from "../../../kafka/wire/cluster.ts"
+import { classifyRejection } from "../../../topics/rejectedTopics.ts"
 import { isDenied } from "../../../kafka/wire/denied.ts"
 import type { BrokerError } from "../../../kafka/wire/errors.ts"
 import { partitionName } from "../../../kafka/wire/partitionName.ts"
@@ -77,10 +78,6 @@ const reportNarrow = (connected: PlannedFlow, route: MirroredTopic, existing: To
   return makeFinding("target-too-narrow", aboutTopic(route.source), message, { remedies: [RENAME_OR_EXCLUDE, grow] })
 }
 
-/**
- * A retriable error is only a risk. So is a missing ACL while another topic can be mirrored, because a file may select more than
- * the mirror was granted.
- */
 const reportErrors = Effect.fnUntraced(function*(
   connected: PlannedFlow,
   { onTarget, otherTopics = 0, topics }: PlannedTopics,
@@ -96,30 +93,25 @@ const reportErrors = Effect.fnUntraced(function*(
     const [error, existing] = [errors.get(target), onTarget.get(target)]
     if (error === undefined) continue
     const advise = adviseOnCreation(connected, error, { name: target, partitions }, "replication.factor")
-    const report = (
-      code: "target-too-narrow" | "topic-not-creatable",
-      message: string,
-      remedies: ReadonlyArray<Remedy>
-    ) => {
-      const isRisk = isRetriable(error) || (isDenied(error) && !areAllFailed)
-      findings.push(makeFinding(isRisk ? "topic-unavailable" : code, aboutTopic(source), message, { remedies }))
-    }
+    const code = classifyRejection(error, { areAllFailed, exists: existing !== undefined })
+    const report = (message: string, remedies: ReadonlyArray<Remedy>) =>
+      findings.push(makeFinding(code, aboutTopic(source), message, { remedies }))
     const reason = dropFinalPeriod(error.message)
     const isLasting = !isRetriable(error) && !isDenied(error)
     if (existing !== undefined) {
       const message = `topic ${target} could not be grown to ${partitions} partitions on "${flow.target}": ${reason}`
       const grow = { text: "To add them yourself", command: makeTopicsCommand(connected, "alter", target, partitions) }
-      report("target-too-narrow", message, isLasting ? [grow, RENAME_OR_EXCLUDE] : [])
+      report(message, isLasting ? [grow, RENAME_OR_EXCLUDE] : [])
     } else if (error.code === INVALID_TOPIC) {
       const detail = dropFinalPeriod(error.detail ?? reason)
       const message =
         `topic ${source} would not be mirrored: "${flow.target}" rejects the topic name ${target}: ${detail}`
-      report("topic-not-creatable", message, [RENAME_OR_EXCLUDE])
+      report(message, [RENAME_OR_EXCLUDE])
     } else {
       // The usable brokers are the same for all topics.
       const remedies = error.code === INVALID_REPLICATION_FACTOR ? replicaAdvice ??= yield* advise : yield* advise
       const message = `topic ${target} could not be created on "${flow.target}": ${reason}`
-      report("topic-not-creatable", message, remedies.length === 0 && isLasting ? [RENAME_OR_EXCLUDE] : remedies)
+      report(message, remedies.length === 0 && isLasting ? [RENAME_OR_EXCLUDE] : remedies)
     }
   }
   return findings
