@@ -23,7 +23,7 @@ export const DELETION = { ...STATE, kind: "deletion" } as const
 /** A client still uses the old primary. `promote --wait` waits until it has stopped. */
 export const ACTIVE_CLIENT = { ...STATE, kind: "active-client", clearedBy: "stopping" } as const
 
-/** A check could not read something. One that has more of these than the check before it clears no finding. */
+/** A check could not read something. If the number of these grows, an outage may have begun, so the earlier findings are kept. */
 export const UNREAD = { ...LASTING, kind: "unread" } as const
 
 /** A step of a command or of a check has failed. Only this kind stops `promote --force`. */
