@@ -13,13 +13,8 @@ import type { Cluster, TopicMetadata } from "../kafka/wire/cluster.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import type { ConnectedFlow } from "./connectedFlow.ts"
 import { readHeartbeatContents } from "./heartbeatContents.ts"
-import {
-  HEARTBEATS,
-  isHeartbeatTopic,
-  learnApplicationTopics,
-  listApplicationTopics,
-  recallApplicationTopics
-} from "./naming.ts"
+import { recallApplicationTopics } from "./naming.ts"
+import { HEARTBEATS, isHeartbeatTopic, learnApplicationTopics, listApplicationTopics } from "../flow/heartbeatTopics.ts"
 import { planRecognition, readIdentities } from "../flow/state/identities.ts"
 
 type Lookup = Pick<ConnectedFlow, "clusters" | "controlLog" | "flow" | "naming">

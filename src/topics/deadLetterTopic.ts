@@ -9,7 +9,7 @@ import type { TopicPlanner } from "../kafka/admin/topicPlan.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
 import { type ConfigChange, type ConfigRules, makeConfigRules } from "./configs.ts"
 import type { ConnectedFlow } from "./connectedFlow.ts"
-import { isHeartbeatTopic } from "./naming.ts"
+import { isHeartbeatTopic } from "../flow/heartbeatTopics.ts"
 import type { MirroredTopic } from "./selectTopics.ts"
 import {
   CLEANUP_POLICY,

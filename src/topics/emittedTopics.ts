@@ -3,7 +3,8 @@ import { Effect } from "effect"
 import type { ResolvedFlow } from "../config/types.ts"
 import { readTopicDefaults } from "../kafka/admin/createTopics.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
-import { checkpointsTopic, HEARTBEATS, offsetSyncsTopic } from "./naming.ts"
+import { checkpointsTopic, offsetSyncsTopic } from "./naming.ts"
+import { HEARTBEATS } from "../flow/heartbeatTopics.ts"
 import { CLEANUP_POLICY, listAnyTimestamp } from "./topicLimits.ts"
 
 export interface EmittedTopic {

@@ -1,12 +1,11 @@
 /** Determines by its records whether a topic that is named like a heartbeat topic is one. An application may use such a name too. */
 import { Effect } from "effect"
 import type { ResolvedFlow } from "../config/types.ts"
-import { isHeartbeatCopy } from "../flow/heartbeatTopics.ts"
 import type { TransformChain } from "../mirror/transforms/chain.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
 import { decodeConnectJson } from "./connectEncoding.ts"
 import { openLogs, type PartitionLog, readFrom, SEARCH_CONCURRENCY } from "./copies.ts"
-import { HEARTBEATS, isHeartbeatTopic } from "./naming.ts"
+import { HEARTBEATS, isHeartbeatCopy, isHeartbeatTopic } from "../flow/heartbeatTopics.ts"
 import type { MirroredTopic } from "./selectTopics.ts"
 
 /** "unknown": the principal may not read the topic, or a broker has not responded. */

@@ -25,7 +25,7 @@ import { between, EMPTY, type RangeSet, subtract, union } from "../util/offsetRa
 import { pluralize } from "../util/plural.ts"
 import { listFirst, splitList } from "../util/text.ts"
 import type { ConnectedFlow } from "./connectedFlow.ts"
-import { isHeartbeatTopic } from "./naming.ts"
+import { isHeartbeatTopic } from "../flow/heartbeatTopics.ts"
 import { needsProvenance, withProvenance } from "./provenance.ts"
 import type { MirroredTopic } from "./selectTopics.ts"
 import { suggestExemption, toNamePattern, type UnmatchedMask, makeMaskRefusal } from "./unmatchedMasks.ts"

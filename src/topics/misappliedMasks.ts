@@ -12,7 +12,7 @@ import { readIdentities } from "../flow/state/identities.ts"
 import { listTargetNames, nameBeforeRouting } from "../mirror/transforms/routed.ts"
 import { hasTopicPredicate, selectsName, traceTransforms } from "../mirror/transforms/topicTransforms.ts"
 import type { ConnectedFlow } from "./connectedFlow.ts"
-import { isHeartbeatTopic } from "./naming.ts"
+import { isHeartbeatTopic } from "../flow/heartbeatTopics.ts"
 import type { MirroredTopic } from "./selectTopics.ts"
 import { makeMaskRefusal, toNamePattern, type UnmatchedMask } from "./unmatchedMasks.ts"
 

@@ -21,8 +21,6 @@ import {
 import { applyRouting, listTargetNames } from "../mirror/transforms/routed.ts"
 import { listRecognizedTopics } from "../flow/state/identities.ts"
 
-export { HEARTBEATS, isHeartbeatTopic, learnApplicationTopics, listApplicationTopics }
-
 export interface NamingRules {
   readonly sourceAlias: string
   readonly targetAlias: string

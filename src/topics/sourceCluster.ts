@@ -16,7 +16,7 @@ import { listTargetNames, listUnpredictable } from "../mirror/transforms/routed.
 import { controlTopicName } from "../flow/control/controlLog.ts"
 import type { ConnectedFlow } from "./connectedFlow.ts"
 import { adviseOnNewSource } from "./freshStart.ts"
-import { isHeartbeatTopic } from "./naming.ts"
+import { isHeartbeatTopic } from "../flow/heartbeatTopics.ts"
 import { listNamedTopics } from "./storedTopics.ts"
 import { isOtherCluster, listStoredTopics } from "../flow/state/identities.ts"
 import { readHistory } from "../flow/state/topicHistory.ts"

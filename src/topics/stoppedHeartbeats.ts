@@ -3,7 +3,8 @@ import type { ResolvedFlow } from "../config/types.ts"
 import { hasSelectionMoved } from "../flow/state/directions.ts"
 import { readCommands } from "../flow/state/flowCommands.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
-import { isHeartbeatTopic, recallApplicationTopics } from "./naming.ts"
+import { recallApplicationTopics } from "./naming.ts"
+import { isHeartbeatTopic } from "../flow/heartbeatTopics.ts"
 import { readHistory } from "../flow/state/topicHistory.ts"
 
 /** Returns a test for those topics. They return with `resume`, or with a failback. */

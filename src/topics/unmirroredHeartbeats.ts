@@ -10,7 +10,7 @@ import { offsetModeOf } from "../config/offsetMode.ts"
 import type { ResolvedFlow } from "../config/types.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
 import { findAnyMirrorsHeartbeats } from "./heartbeatContents.ts"
-import { isHeartbeatTopic } from "./naming.ts"
+import { isHeartbeatTopic } from "../flow/heartbeatTopics.ts"
 import type { MirroredTopic, TopicProblem } from "./selectTopics.ts"
 
 const COMPACTED = "it holds a mirror's heartbeats, whose offsets a flow with offsets: equal cannot keep"

@@ -2,7 +2,7 @@
 import { makeCommand } from "../../flow/findings/commandText.ts"
 import { aboutTopic, type Finding, makeFinding, type Remedy } from "../../flow/findings/finding.ts"
 import { knownOr } from "../../flow/findings/observed.ts"
-import { HEARTBEATS, isHeartbeatTopic } from "../../topics/naming.ts"
+import { HEARTBEATS, isHeartbeatTopic } from "../../flow/heartbeatTopics.ts"
 import { listTopicsOf } from "./groupInventory.ts"
 import type { FailoverSnapshot, TopicSnapshot } from "./snapshot.ts"
 import { isPromoted, toNames } from "./topicInventory.ts"

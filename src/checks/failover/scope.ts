@@ -1,6 +1,6 @@
 /** What a failover covers. Pure. */
 import type { ResolvedFlow } from "../../config/types.ts"
-import { isHeartbeatTopic } from "../../topics/naming.ts"
+import { isHeartbeatTopic } from "../../flow/heartbeatTopics.ts"
 
 export interface FailoverScope {
   /** The source topics that move. Null: all of the flow. */

@@ -18,7 +18,7 @@ import { readCommands } from "../../flow/state/flowCommands.ts"
 import { findReplay, listPausedReplays, planReplayStart, writesTo } from "../../flow/state/replays.ts"
 import type { ControlRecord, ControlRecords } from "../../flow/control/recordKind.ts"
 import { addReplacements, readReplacements } from "../../integrity/replay/replaceCopy.ts"
-import { isHeartbeatTopic } from "../../topics/naming.ts"
+import { isHeartbeatTopic } from "../../flow/heartbeatTopics.ts"
 import { listSourcePartitions, type MirroredTopic } from "../../topics/selectTopics.ts"
 import {
   compareTargetIds,

@@ -1,7 +1,7 @@
 /** Turns the outcome of one flow's promotion into its report. */
 import type { ResolvedFlow } from "../../config/types.ts"
 import { listTargetNames } from "../../mirror/transforms/routed.ts"
-import { isHeartbeatTopic } from "../../topics/naming.ts"
+import { isHeartbeatTopic } from "../../flow/heartbeatTopics.ts"
 import { toFailures } from "../session/errors.ts"
 import { readCommands, readMovedGroups } from "../../flow/state/flowCommands.ts"
 import { toClusterAddress } from "../../flow/findings/adminCommand.ts"

@@ -14,7 +14,7 @@ import type { WireError } from "../../kafka/wire/errors.ts"
 import { partitionNameOf } from "../../kafka/wire/partitionName.ts"
 import { findGap, type FoundGap } from "./sourceGaps.ts"
 import { confirmHeartbeats } from "../../topics/heartbeatContents.ts"
-import { isHeartbeatTopic } from "../../topics/naming.ts"
+import { isHeartbeatTopic } from "../../flow/heartbeatTopics.ts"
 
 /** What watches a flow's source for as long as the flow runs. */
 export interface SourceMonitor {

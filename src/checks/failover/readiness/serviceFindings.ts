@@ -33,7 +33,7 @@ import {
 import { identifyFinding, type ReadinessVerdict } from "./readinessVerdict.ts"
 import { LAG_POLL } from "../../../progress/lag/lagWatch.ts"
 import { BLOCKED_TOPICS, TOPIC_REFRESH } from "../../../topics/flowTopics.ts"
-import { isHeartbeatTopic } from "../../../topics/naming.ts"
+import { isHeartbeatTopic } from "../../../flow/heartbeatTopics.ts"
 import { NOT_LOGGED, type ProblemOwner } from "../../../flow/status/problems.ts"
 import type { VerdictFinding } from "../../../flow/state/storedVerdict.ts"
 

@@ -17,7 +17,7 @@ import { configsAtCreation, diffConfigs, makeConfigRules } from "../../../topics
 import type { ConnectedFlow } from "../../../topics/connectedFlow.ts"
 import { makeDeadLetterPlanner } from "../../../topics/deadLetterTopic.ts"
 import { listEmittedTopics, readEmittedConfigs } from "../../../topics/emittedTopics.ts"
-import { HEARTBEATS } from "../../../topics/naming.ts"
+import { HEARTBEATS } from "../../../flow/heartbeatTopics.ts"
 import type { TopicMapping } from "../../../topics/readMapping.ts"
 import type { MirroredTopic } from "../../../topics/selectTopics.ts"
 import { ledgerTopicName } from "../../../txn/ledger/ledgerTopic.ts"
