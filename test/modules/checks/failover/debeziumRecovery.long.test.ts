@@ -3,12 +3,9 @@ import { assert, describe } from "@effect/vitest"
 import { Effect } from "effect"
 import { readFileSync, writeFileSync } from "node:fs"
 import { TOPIC_AUTHORIZATION_FAILED } from "../../../../src/kafka/wire/protocol/errorCodes.ts"
-import {
-  findHistoryTopics,
-  findUnrecoverable,
-  prepareHistories,
-  readUnrecoverable
-} from "../../../../src/checks/failover/debeziumRecovery.ts"
+import { findUnrecoverable, readUnrecoverable } from "../../../../src/checks/failover/debeziumRecovery.ts"
+import { prepareHistories } from "../../../../src/commands/session/send/prepareHistories.ts"
+import { findHistoryTopics } from "../../../../src/topics/schemaHistories.ts"
 import { initFile } from "../../cli/initFile.ts"
 import { runCommand } from "../../cli/runCommand.ts"
 import { makeEmbedded } from "../../../kit/embedded/embedded.ts"
