@@ -16,15 +16,8 @@ import { type MirrorDenials, readDenials } from "./denials.ts"
 import type { FlowReader } from "./reader.ts"
 import { type FailoverScope, isInScope } from "./scope.ts"
 import { readStrandedTails, type StrandedTail } from "./stranded.ts"
-import {
-  type FlowTopic,
-  isComparable,
-  isPromoted,
-  previewTopicInventory,
-  readTopicInventory,
-  toNames,
-  type TopicInventory
-} from "./topicInventory.ts"
+import { type FlowTopic, isComparable, isPromoted, toNames, type TopicInventory } from "./topicInventory.ts"
+import { previewTopicInventory, readTopicInventory } from "./readTopicInventory.ts"
 import { type AccessSnapshot, readAccess } from "./access.ts"
 import { readUnsafeConfigs, type UnsafeConfigs } from "../guards/internalTopics.ts"
 
