@@ -5,8 +5,7 @@
  * Each flow, of whichever file, stores its route to a target topic before its first record (otherFlows.ts). So check this after all
  * other reads from the target: a flow that has no route by then writes only at later offsets.
  *
- * The file adds what the control topics cannot show: which topics its own flows select now, and which they may write if their
- * control topics are denied. A disabled flow counts: it may have run before, or run in another process.
+ * The file only stands in for a control topic that is denied. A disabled flow counts: it may have run before, or run in another process.
  */
 import { Effect, Result } from "effect"
 import { mayReroute } from "../config/transforms.ts"
@@ -20,7 +19,7 @@ import { isOpenedTarget } from "../flow/state/directions.ts"
 import type { Cluster, TopicMetadata } from "../kafka/wire/cluster.ts"
 import type { WireError } from "../kafka/wire/errors.ts"
 import { nowMs } from "../kafka/wire/retry.ts"
-import { wasRecreated } from "../kafka/wire/topicId.ts"
+import { isTopicId, wasRecreated } from "../kafka/wire/topicId.ts"
 import {
   failIfUnavailable,
   findUnavailable,
@@ -91,6 +90,7 @@ export const watchOtherWriters = (
 ): FindSharedTargets => {
   /** The current id of each target topic, and when it last changed. */
   const ids = new Map<string, { readonly id: string; readonly sinceMs: number }>()
+  const graceMs = 2 * Math.max(...[flow, ...config.flows].map((one) => one.refreshTopicsIntervalMs)) + REFRESH_MS
   const prefix = flow.sourceAlias + flow.replicationPolicySeparator
   const hasPrefix = (name: string): boolean => flow.replicationPolicy === "default" && name.startsWith(prefix)
   return Effect.fnUntraced(function*(topics) {
@@ -101,7 +101,6 @@ export const watchOtherWriters = (
       else if (wasRecreated(before.id, id)) ids.set(name, { id, sinceMs: atMs })
     }
     const names = [...topics.keys()]
-    const inFile = new Map(config.flows.map((other) => [other.name, other]))
     // A flow with another alias for the target has its control topic there too.
     const siblings = config.flows.filter((other) =>
       other.name !== flow.name && mayBeSameCluster(config, other.target, flow.target) &&
@@ -115,22 +114,12 @@ export const watchOtherWriters = (
     const records = getRecords()
 
     /** A running flow stores a recreated target topic's new id at its next topic refresh. Until then, its old route counts. */
-    const isCurrent = (route: OtherRoute, { id, name }: TopicMetadata): boolean => {
-      const refreshMs = (inFile.get(route.flow) ?? flow).refreshTopicsIntervalMs
-      return !wasRecreated(route.targetId, id) ||
-        atMs - (ids.get(name)?.sinceMs ?? -Infinity) <= 2 * refreshMs + REFRESH_MS
-    }
-    const hasSameSource = (route: OtherRoute, ownId: string): boolean => {
-      const other = inFile.get(route.flow)
-      const isOwnCluster = other === undefined
-        ? (route.sourceCluster ?? sourceCluster) === sourceCluster
-        : isCertainlySameCluster(config, other.source, flow.source)
-      return isOwnCluster && !wasRecreated(route.sourceId, ownId)
-    }
-    const stillWrites = (route: OtherRoute): boolean => {
-      const other = inFile.get(route.flow)
-      return other === undefined ? route.isOpen : mayWrite(config, other, route.target)
-    }
+    const isCurrent = (route: OtherRoute, { id, name }: TopicMetadata): boolean =>
+      !wasRecreated(route.targetId, id) || atMs - (ids.get(name)?.sinceMs ?? -Infinity) <= graceMs
+    /** An earlier release has not stored its source cluster, so only a topic id can show that it is the same. */
+    const hasSameSource = (route: OtherRoute, ownId: string): boolean =>
+      (route.sourceCluster === undefined ? isTopicId(ownId) : route.sourceCluster === sourceCluster) &&
+      !wasRecreated(route.sourceId, ownId)
     const judge: IsSharedTarget = (name, ownId) => {
       const topic = topics.get(name)
       if (topic === undefined) return false
@@ -141,7 +130,7 @@ export const watchOtherWriters = (
       const foreign = routes.filter((route) =>
         !same.some((one) => one.flow === route.flow && one.source === route.source)
       )
-      if (denied.get(name) === true || foreign.some(stillWrites)) return true
+      if (denied.get(name) === true || foreign.some(({ isOpen }) => isOpen)) return true
       const mayHaveRecords = foreign.length > 0 && !wasGiven(records, topic)
       return mayHaveRecords || denied.has(name) || (hasUnavailable && !hasPrefix(name)) ? null : false
     }
