@@ -6,6 +6,7 @@ import { makeCluster } from "../../kafka/wire/client/clusterClient.ts"
 import type { SampledRecord } from "../session/preview/sampledRecord.ts"
 import type { MissingAcl } from "../../sync/acls/missingAcls.ts"
 import { shareClusters } from "../../flow/sharedClusters.ts"
+import { keepControlLogs } from "../../flow/control/controlLog.ts"
 import { readFindings } from "../readiness.ts"
 import { type JudgedFinding, judgeForRun, listStopping } from "../../flow/findings/policy.ts"
 import { findDirections, selectFlows } from "../selection.ts"
@@ -189,39 +190,43 @@ const checkFlow = (
 }
 
 /** Checks everything that `run` would use. Never fails: errors are in the report. */
-export const checkService = Effect.fnUntraced(function*(
-  config: ResolvedConfig,
-  { checksFailover = false, flow: name = null, onFlowChecked = () => {}, ...options }: CheckOptions = {}
-): Effect.fn.Return<CheckReport> {
-  const selected = name === null ? config.flows : selectFlows(config, name)
-  const aliases = [...config.clusters.keys()].filter((alias) =>
-    name === null || selected.some(({ source, target }) => alias === source || alias === target)
-  )
-  const clusters = yield* Effect.forEach(aliases, (alias) => checkCluster(config, alias), {
-    concurrency: "unbounded"
-  }).pipe(inStep("connecting"))
-  const directions = yield* Effect.forEach(
-    selected,
-    (flow) =>
-      !flow.enabled || flow.opensTopics !== undefined ||
-        clusters.some(({ alias, reason }) => alias === flow.target && reason !== null)
-        ? Effect.succeed([flow])
-        : Effect.orElseSucceed(findDirections(config, flow), () => [flow]),
-    { concurrency: 8 }
-  )
-  const all = directions.flat()
-  const setDetail = yield* openStepDetail
-  let done = 0
-  const checkOne = Effect.fnUntraced(function*(flow: ResolvedFlow) {
-    const { isTakenOver, ...checked } = yield* checkFlow(config, flow, options)
-    const failover = checksFailover && checked.topics.length > 0
-      ? { findingDetails: yield* readFindings(config, flow, isTakenOver) }
-      : {}
-    setDetail(`${++done} of ${all.length} flows checked`)
-    onFlowChecked()
-    return { ...checked, ...failover, ...isFailoverDisabled(flow) && { isFailoverDisabled: true as const } }
-  })
-  const flows = yield* shareClusters(Effect.forEach(all, checkOne, { concurrency: 8 }))
-  const ok = flows.some((flow) => flow.enabled) && flows.every((flow) => listStopping(flow.runFindings).length === 0)
-  return { ok, clusters, flows }
-}, inStep("checking what run would do"))
+export const checkService = Effect.fnUntraced(
+  function*(
+    config: ResolvedConfig,
+    { checksFailover = false, flow: name = null, onFlowChecked = () => {}, ...options }: CheckOptions = {}
+  ): Effect.fn.Return<CheckReport> {
+    const selected = name === null ? config.flows : selectFlows(config, name)
+    const aliases = [...config.clusters.keys()].filter((alias) =>
+      name === null || selected.some(({ source, target }) => alias === source || alias === target)
+    )
+    const clusters = yield* Effect.forEach(aliases, (alias) => checkCluster(config, alias), {
+      concurrency: "unbounded"
+    }).pipe(inStep("connecting"))
+    const directions = yield* Effect.forEach(
+      selected,
+      (flow) =>
+        !flow.enabled || flow.opensTopics !== undefined ||
+          clusters.some(({ alias, reason }) => alias === flow.target && reason !== null)
+          ? Effect.succeed([flow])
+          : Effect.orElseSucceed(findDirections(config, flow), () => [flow]),
+      { concurrency: 8 }
+    )
+    const all = directions.flat()
+    const setDetail = yield* openStepDetail
+    let done = 0
+    const checkOne = Effect.fnUntraced(function*(flow: ResolvedFlow) {
+      const { isTakenOver, ...checked } = yield* checkFlow(config, flow, options)
+      const failover = checksFailover && checked.topics.length > 0
+        ? { findingDetails: yield* readFindings(config, flow, isTakenOver) }
+        : {}
+      setDetail(`${++done} of ${all.length} flows checked`)
+      onFlowChecked()
+      return { ...checked, ...failover, ...isFailoverDisabled(flow) && { isFailoverDisabled: true as const } }
+    })
+    const flows = yield* shareClusters(Effect.forEach(all, checkOne, { concurrency: 8 }))
+    const ok = flows.some((flow) => flow.enabled) && flows.every((flow) => listStopping(flow.runFindings).length === 0)
+    return { ok, clusters, flows }
+  },
+  keepControlLogs,
+  inStep("checking what run would do")
+)
