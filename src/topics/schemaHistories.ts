@@ -2,7 +2,12 @@
 import { Effect, Option, Result, Schema } from "effect"
 import { findUnreadableTopics } from "../kafka/admin/authorizedOperations.ts"
 import { findTopics } from "../kafka/admin/findTopics.ts"
-import { listReachableHighWatermarks, listReachableStartOffsets, logEndOffset, toTopicLogs } from "../kafka/admin/listOffsets.ts"
+import {
+  listReachableHighWatermarks,
+  listReachableStartOffsets,
+  logEndOffset,
+  toTopicLogs
+} from "../kafka/admin/listOffsets.ts"
 import type { IdentifiedPartition } from "../kafka/group/fetch/fetchPartition.ts"
 import { fetchLogHeads, type LedRange } from "../kafka/group/fetch/logHeads.ts"
 import { type PartitionRange, readRange } from "../kafka/group/fetch/rangeReader.ts"

@@ -69,4 +69,3 @@ export const findUnrecoverable = (
   ...reportHistories(flow, topics.filter(({ isDenied }) => !isDenied).map(({ source }) => source)),
   ...reportDeniedHistories(flow, topics.filter(({ isDenied }) => isDenied).map(({ source }) => source))
 ]
-

@@ -54,7 +54,10 @@ const selectOwnTopics = Effect.fnUntraced(function*({ flow }: FlowReader, source
 const readSource = Effect.fnUntraced(function*(reader: FlowReader, clusters: FlowClusters, records: ControlRecords) {
   const { config, controlLog, flow, isTakenOver } = reader
   const naming = namingOf(config, flow, clusters)
-  const list = Effect.map(resolveTopics({ clusters, config, controlLog, flow, isTakenOver, naming }), (topics) => ({ ...topics, records }))
+  const list = Effect.map(resolveTopics({ clusters, config, controlLog, flow, isTakenOver, naming }), (topics) => ({
+    ...topics,
+    records
+  }))
   const { all, claims, found, hidden, selected, withheld } = yield* findHiddenTopics({ clusters, config, flow }, list)
   const mirrored = new Set(found.map(({ topic }) => topic.source))
   const unmirrored = all.filter(({ name }) => !mirrored.has(name))
@@ -64,10 +67,15 @@ const readSource = Effect.fnUntraced(function*(reader: FlowReader, clusters: Flo
   const heartbeats = new Map(yield* readHeartbeatContents(clusters.source, all.filter(isNamedHeartbeats)))
   const withoutHeartbeats = new Set(heartbeats.keys().filter((name) => heartbeats.get(name) !== "heartbeats"))
   const candidates = unmirrored.filter((topic) => !isNamedHeartbeats(topic))
-  for (const name of yield* findAnyMirrorsHeartbeats(flow, clusters.source, candidates)) heartbeats.set(name, "heartbeats")
+  for (const name of yield* findAnyMirrorsHeartbeats(flow, clusters.source, candidates)) {
+    heartbeats.set(name, "heartbeats")
+  }
   const ownTopics = yield* selectOwnTopics(reader, clusters.source, withoutHeartbeats)
 
-  const inUse = [...claims.leftOut.map((one) => describeLeftOut(config, flow, [one])), ...claims.undecided.map(describeUndecided)]
+  const inUse = [
+    ...claims.leftOut.map((one) => describeLeftOut(config, flow, [one])),
+    ...claims.undecided.map(describeUndecided)
+  ]
   const inUseNames = new Set(inUse.map(({ subject }) => subject.name))
   const withheldNames = new Set(withheld.map(({ topic }) => topic))
   const leftOutReasons = new Map(selected.leftOut.map(({ reason, topic }) => [topic, reason]))
@@ -89,10 +97,15 @@ const readSource = Effect.fnUntraced(function*(reader: FlowReader, clusters: Flo
       : { name, kind: "other-flow", reason: `flow ${other.name} mirrors it`, offsets: other.offsets }
   }
 
-  const others = unmirrored.filter(({ internal, name }) => !internal && !isMirrorState(name, flow.replicationPolicySeparator))
+  const others = unmirrored.filter(({ internal, name }) =>
+    !internal && !isMirrorState(name, flow.replicationPolicySeparator)
+  )
   const hiddenNames = new Set(hidden)
   return {
-    listed: found.map(({ resolution, topic }) => ({ ...topic, onSource: resolution.kind === "paused" ? "recreated" : "present" })),
+    listed: found.map(({ resolution, topic }) => ({
+      ...topic,
+      onSource: resolution.kind === "paused" ? "recreated" : "present"
+    })),
     explainAbsence: (topic) => hiddenNames.has(topic) ? "hidden" : "deleted",
     others: others.map(({ name }) => name).sort().map(explain),
     withheld,
@@ -103,7 +116,11 @@ const readSource = Effect.fnUntraced(function*(reader: FlowReader, clusters: Flo
 
 /** Without the source, the control records show whose target topics others use, and the copies show what is a heartbeat topic. */
 const recallSource = Effect.fnUntraced(
-  function*({ config, flow, target }: FlowReader, records: ControlRecords, targets: ReadonlyMap<string, TopicMetadata>) {
+  function*(
+    { config, flow, target }: FlowReader,
+    records: ControlRecords,
+    targets: ReadonlyMap<string, TopicMetadata>
+  ) {
     const stored = listNamedTopics(config, flow, records)
     const findOwnership = indexOwnership(records)
     const isInFile = makeFileFilter(config, flow)
@@ -139,7 +156,11 @@ export const readTopicInventory = Effect.fnUntraced(function*(reader: FlowReader
   const stored = new Map(listNamedTopics(config, flow, records).map((topic) => [topic.source, topic]))
   const seen = new Set([...listed.map(({ source }) => source), ...rest.others.map(({ name }) => name)])
   const absent = [...stored.values()].filter(({ source }) => isInFile(source) && !seen.has(source))
-    .map(({ clusterId: _, ...topic }) => ({ ...topic, partitions: countPartitions(topic.target) ?? 0, onSource: explainAbsence(topic.source) }))
+    .map(({ clusterId: _, ...topic }) => ({
+      ...topic,
+      partitions: countPartitions(topic.target) ?? 0,
+      onSource: explainAbsence(topic.source)
+    }))
   const { stateOf } = readCommands(records)
   const topics = [...listed, ...absent].map((topic): FlowTopic => ({
     ...topic,

@@ -38,11 +38,11 @@ import { warnOfAbsentTopics, warnOfUnexamined, warnOfUnselected } from "./topicW
 import { requireKnown } from "../../flow/findings/observed.ts"
 import { connectForPreview } from "../session/flowSession.ts"
 import { readDraftMapping } from "../session/read/draftMapping.ts"
-import { describeStateLimits } from "../session/preview/checkStateLimits.ts"
+import { checkStateLimits } from "../session/preview/checkStateLimits.ts"
 import { existsSync } from "node:fs"
 import { dirname, relative, resolve } from "node:path"
 import { fileURLToPath, pathToFileURL } from "node:url"
-import { readGuarantee, whyTargetBarsShareMode } from "../session/read/flowParts.ts"
+import { readGuarantee } from "../session/read/flowParts.ts"
 
 // The comment that points an editor to the JSON Schema of this installation.
 
@@ -217,9 +217,9 @@ const fitMode = Effect.fnUntraced(
       .filter(({ name }) => isSelected(name) && !isPlatformTopic(name))
     const partitions = sum(topics.map((topic) => topic.partitions.length))
     const session = { ...draft, clusters: Effect.succeed(clusters) }
-    const barred = unmet.length > 0 ? null : yield* whyTargetBarsShareMode(session)
+    const { barred, warnings } = yield* checkStateLimits(session, unmet.length === 0)
     const view = { needsGrants: isSourceClosed, partitions, unmet, barred }
-    return { isSourceClosed, ...yield* chooseMode(clusters, flow, view) }
+    return { isSourceClosed, warnings, ...yield* chooseMode(clusters, flow, view) }
   },
   inStep("choosing the mode")
 )
@@ -248,7 +248,6 @@ const fitToClusters = Effect.fnUntraced(
       warnOfTransactions(unmet),
       isSourceClosed ? NO_PART : yield* warnOfClients(source, flow, mirrored),
       warnOfFallback(yield* readGuarantee(session), needsGrants),
-      { lines: [], warnings: yield* describeStateLimits(clusters.targetAdmin, flow) },
       yield* chooseHeader(clusters, flow, names),
       yield* warnOfFailback(source, flow),
       yield* chooseAccess(config, flow, clusters)
@@ -300,7 +299,7 @@ const compose = Effect.fnUntraced(function*(request: InitRequest, env: Environme
     ["topics", request.topics?.map(toPattern) ?? [".*"], "Regular expressions on the whole name."]
   ]
   const withoutMode = yield* loadDraft(draft(source, ...identity), settings, request, env)
-  const { isSourceClosed, mode, reason: modeReason } = yield* fitMode(withoutMode, clusters)
+  const { isSourceClosed, mode, reason: modeReason, warnings: ofState } = yield* fitMode(withoutMode, clusters)
   const chosen: ReadonlyArray<Line> = [...identity, ["group.protocol", mode, modeReason]]
   const withMode = yield* loadDraft(draft(source, ...chosen), settings, request, env)
   const { needsGrants, parts, topics } = yield* fitToClusters(withMode, clusters, request.topics, isSourceClosed)
@@ -311,7 +310,7 @@ const compose = Effect.fnUntraced(function*(request: InitRequest, env: Environme
     modeReason,
     needsGrants,
     topics,
-    warnings: [...settings, ...parts].flatMap(({ warnings }) => warnings)
+    warnings: [...[...settings, ...parts].flatMap(({ warnings }) => warnings), ...ofState]
   } satisfies InitReport
 })
 

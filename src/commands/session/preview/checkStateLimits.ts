@@ -1,6 +1,6 @@
-/** What a target lacks for the flow's own state, whatever the mirror's ACLs are. The flow mirrors all the same. */
+/** What a target lacks for the flow's own state, whatever the mirror's ACLs are. */
 import { Effect } from "effect"
-import { planOwnState } from "../../../checks/guards/internalTopics.ts"
+import { type InternalTopicPlan, planOwnState } from "../../../checks/guards/internalTopics.ts"
 import type { ResolvedFlow } from "../../../config/types.ts"
 import { controlTopicName } from "../../../flow/control/controlLog.ts"
 import { whyUnsupported } from "../../../flow/requirements.ts"
@@ -9,16 +9,18 @@ import { isDenied } from "../../../kafka/wire/denied.ts"
 import type { WireError } from "../../../kafka/wire/errors.ts"
 import { deleteRecords } from "../../../kafka/wire/messages/deleteRecords.ts"
 import { offsetsTopicName } from "../../../offsets/offsetsTopic.ts"
+import { repairsFromMap, whyNoRepairTopics } from "../../../service/refusals.ts"
 import { dropFinalPeriod } from "../../../util/text.ts"
+import { type ConnectedSession, readGuarantee } from "../read/flowParts.ts"
 
 const MOVE_BY_HAND =
   "To move a group, stop the producers, let the group and the flow catch up, and reset its offsets on the target to the latest"
 
-export const describeStateLimits = Effect.fnUntraced(function*(
+const describeStateLimits = Effect.fnUntraced(function*(
   admin: Cluster,
-  flow: ResolvedFlow
+  flow: ResolvedFlow,
+  { rejected }: InternalTopicPlan
 ): Effect.fn.Return<ReadonlyArray<string>, WireError> {
-  const { rejected } = yield* planOwnState(admin, flow)
   const findRejection = (topic: string) => rejected.find(({ error, name }) => name === topic && !isDenied(error))
   const [control, map] = [controlTopicName, offsetsTopicName].map((toName) => findRejection(toName(flow.name)))
   const limits: Array<string> = []
@@ -32,4 +34,15 @@ export const describeStateLimits = Effect.fnUntraced(function*(
     limits.push(`"${flow.target}" lacks DeleteRecords, so the flow cannot trim its internal topics. Watch their size`)
   }
   return limits
+})
+
+/** The flow mirrors despite the `warnings`. `barred` is why the target rules share mode out, or null. */
+export const checkStateLimits = Effect.fnUntraced(function*(session: ConnectedSession, mayUseShareMode: boolean) {
+  const { flow } = session
+  const { targetAdmin } = yield* session.clusters
+  const plan = yield* planOwnState(targetAdmin, flow)
+  const reason = mayUseShareMode ? whyNoRepairTopics(flow, plan) : null
+  const binding = reason === null ? undefined : (yield* readGuarantee(session)).candidate?.name
+  const barred = binding !== undefined && repairsFromMap(flow, binding) ? reason : null
+  return { barred, warnings: yield* describeStateLimits(targetAdmin, flow, plan) }
 })

@@ -4,26 +4,16 @@ import { listApplicationGroups } from "../../../checks/failover/groupInventory.t
 import { readFlowLedger } from "../../../txn/ledger/readLedger.ts"
 import type { CopierOptions } from "../../../sync/schemas/open.ts"
 import { chooseGuarantee, noopHooks } from "../../../service/bindings.ts"
-import { planOwnState } from "../../../checks/guards/internalTopics.ts"
-import { repairsFromMap, whyNoRepairTopics } from "../../../service/refusals.ts"
 import { findHeartbeatTopics } from "../../../topics/heartbeatContents.ts"
 import { readTopicMapping } from "../../../topics/readMapping.ts"
 import type { MirroredTopic } from "../../../topics/selectTopics.ts"
 import type { FlowSession } from "../flowSession.ts"
 
-type ConnectedSession = Pick<FlowSession, "clusters" | "config" | "flow">
+export type ConnectedSession = Pick<FlowSession, "clusters" | "config" | "flow">
 
 /** The guarantee with which the flow would run now. */
 export const readGuarantee = ({ clusters, config, flow }: ConnectedSession) =>
   Effect.flatMap(clusters, (both) => chooseGuarantee(config, flow, both, { ...noopHooks, instance: "check" }))
-
-/** Why the target rules share mode out for the flow, whatever the mirror's ACLs are. Null if it does not. */
-export const whyTargetBarsShareMode = Effect.fnUntraced(function*(session: ConnectedSession) {
-  const { clusters, flow } = session
-  const reason = whyNoRepairTopics(flow, yield* planOwnState((yield* clusters).targetAdmin, flow))
-  const binding = reason === null ? undefined : (yield* readGuarantee(session)).candidate?.name
-  return binding !== undefined && repairsFromMap(flow, binding) ? reason : null
-})
 
 export const readMapping = ({ clusters, config, flow }: FlowSession) =>
   Effect.flatMap(clusters, (both) => readTopicMapping(config, flow, both))
