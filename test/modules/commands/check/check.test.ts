@@ -32,6 +32,23 @@ const checkFlow = (world: FlowWorld, settings: Parameters<FlowWorld["check"]>[0]
 const countReplicas = ({ west }: FlowWorld, topic: string) =>
   west.state.topics.get(topic)?.partitions[0]?.replicas.length
 
+itVirtual("the parts of check share one read of the flow's control topic", () =>
+  Effect.gen(function*() {
+    const world = yield* makeWorld(null)
+    yield* world.runAs({}, ONCE)
+    const { id } = world.west.state.topics.get(controlTopicName("flow"))!
+    let reads = 0
+    world.west.faults(({ apiName, request }) => {
+      const [topic] = apiName === "Fetch" ? request.topics : []
+      if (topic?.topicId === id && Number(topic.partitions[0].fetchOffset) === 0) reads++
+      return null
+    })
+    const { flows } = yield* checkService(yield* world.config({}), { checksFailover: true })
+    assert.isDefined(flows[0]!.findingDetails)
+    // The reader of all flows' control topics has its own copy.
+    assert.isAtMost(reads, 2)
+  }))
+
 describe("a target topic with too few partitions", () => {
   itVirtual("is grown, which check says first, and the log when it is done", () =>
     Effect.gen(function*() {
