@@ -18,6 +18,7 @@ import { LeftOutPeriods } from "./leftOut.ts"
 import { type FlowPeers, hasPeers, UNKNOWN_PEERS } from "./peers.ts"
 import { RecentRate } from "./recentRate.ts"
 import { TaskAges } from "./taskAges.ts"
+import { ThreadLoad } from "../../util/threadLoad.ts"
 import { findDefinition, type FindingCode, isAboutService } from "../../catalog/catalog.ts"
 import { ProblemStore } from "./problemStore.ts"
 
@@ -158,6 +159,7 @@ export class FlowState {
   readonly #topicIds = new Map<string, string>()
   readonly #acknowledged = new Map<string, RangeSet>()
   readonly taskAges = new TaskAges()
+  readonly threadLoad = new ThreadLoad()
   /** When the source last throttled the flow. */
   sourceThrottle: () => ThrottlePeriod = () => ({ sinceMs: 0, untilMs: 0 })
   /** When the target last throttled the flow. Each run of the flow replaces this function. */

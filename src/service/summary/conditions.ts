@@ -5,7 +5,7 @@ import { sum } from "../../util/sum.ts"
 import { formatSpan, listFirst } from "../../util/text.ts"
 import { aboutFlow, aboutTopic, type Finding, makeFinding } from "../../flow/findings/finding.ts"
 import type { FlowEnd } from "../../flow/status/brokerProblems.ts"
-import { type FlowState, isLagStale } from "../../flow/status/flowState.ts"
+import { type FlowState, isLagStale, type PartitionState } from "../../flow/status/flowState.ts"
 import { NOT_LOGGED, type OpenFinding, type ProblemOwner, selectBlocking } from "../../flow/status/problems.ts"
 import { listReachFindings } from "../../flow/status/reach.ts"
 import { countOf, isFrom, isTopicStall, type ReportedFlow, type SummaryFacts } from "./facts.ts"
@@ -61,7 +61,8 @@ interface LaggingPartition extends TopicPartition {
 export const findBacklog = (
   flow: string,
   partitions: ReadonlyArray<LaggingPartition>,
-  throttling: NonNullable<ReportedFlow["throttling"]>
+  throttling: NonNullable<ReportedFlow["throttling"]>,
+  needsProcess = false
 ): ReadonlyArray<Finding> => {
   const lagging = partitions.filter(({ lag }) => lag)
   const seconds = lagging.reduce((most, { lagSeconds }) => Math.max(most, lagSeconds ?? 0), 0)
@@ -73,12 +74,22 @@ export const findBacklog = (
   const quotas = throttling.flatMap(({ cluster, quota }) =>
     quota === null ? [] : [quota === "max.bytes.per.second" ? `its setting ${quota}` : `its ${quota} on "${cluster}"`]
   )
-  const text = quotas.length === 0
-    ? "If the lag shrinks, wait. If it does not, see docs/guides/troubleshooting.md#tuning"
-    : `The flow is throttled. To let it catch up sooner, raise ${quotas.join(" and ")}`
+  const text = quotas.length > 0
+    ? `The flow is throttled. To let it catch up sooner, raise ${quotas.join(" and ")}`
+    : needsProcess
+    ? "This process fills its one core. If the lag does not shrink, run another process with the same file on another core"
+    : "If the lag shrinks, wait. If it does not, see docs/guides/troubleshooting.md#tuning"
   const message = `it has ${records} to mirror, the oldest ${formatSpan(seconds)} old, mostly in ${listFirst(worst)}`
   const topics = [...new Set(late.map(({ topic }) => topic))]
   return [makeFinding("flow-lagging", aboutFlow(flow), message, { remedies: [{ text }], topics })]
+}
+
+/** Whether this process is the limit, and mirrors late records that another could take. A consumer group cannot split a partition. */
+const needsAnotherProcess = (state: FlowState, lagging: ReadonlyArray<PartitionState>, wallMs: number): boolean => {
+  const own = lagging.filter(({ lagSeconds, rate }) =>
+    (lagSeconds ?? 0) > MAX_USUAL_LAG_SECONDS && (rate?.perSecond(wallMs, state.createdAtMs) ?? 0) > 0
+  )
+  return state.threadLoad.isFull(wallMs) && own.length > (state.mode === "share" ? 0 : 1)
 }
 
 /** Why a flow mirrors nothing although no request has failed. */
@@ -141,9 +152,10 @@ export const reportConditions = (state: FlowState, makeCommand: SummaryFacts["ma
   problems.report(SIDELINED, listReachFindings(state, state.reach))
   // A process that has just started always finds old records, and has not had the time to catch up.
   const isNew = wallMs - state.createdAtMs < MAX_USUAL_LAG_SECONDS * 1000
+  const needsProcess = needsAnotherProcess(state, lagging, wallMs)
   problems.report(CONDITIONS, [
     ...findPauses(paused, makeCommand),
-    ...isNew ? [] : findBacklog(state.name, lagging, listThrottling(state, wallMs)),
+    ...isNew ? [] : findBacklog(state.name, lagging, listThrottling(state, wallMs), needsProcess),
     ...guarantee.effective === "unknown" ? [] : findWeakerGuarantee(state),
     ...findOverdueTasks(state, wallMs)
   ])
