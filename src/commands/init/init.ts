@@ -219,14 +219,22 @@ const fitMode = Effect.fnUntraced(
     const session = { ...draft, clusters: Effect.succeed(clusters) }
     const { barred, warnings } = yield* checkStateLimits(session, unmet.length === 0)
     const view = { needsGrants: isSourceClosed, partitions, unmet, barred }
-    return { isSourceClosed, warnings, ...yield* chooseMode(clusters, flow, view) }
+    return { isSourceClosed, stateWarnings: warnings, ...yield* chooseMode(clusters, flow, view) }
   },
   inStep("choosing the mode")
 )
 
 /** Makes the other decisions that depend on the clusters. The draft has its mode. */
 const fitToClusters = Effect.fnUntraced(
-  function*(draft: Draft, clusters: FlowClusters, named: InitRequest["topics"], isSourceClosed: boolean) {
+  function*(
+    draft: Draft,
+    clusters: FlowClusters,
+    named: InitRequest["topics"],
+    { isSourceClosed, stateWarnings }: {
+      readonly isSourceClosed: boolean
+      readonly stateWarnings: ReadonlyArray<string>
+    }
+  ) {
     const { config, flow } = draft
     const { source, target } = clusters
     const unmet = yield* checkRequirements(draft, clusters)
@@ -248,6 +256,7 @@ const fitToClusters = Effect.fnUntraced(
       warnOfTransactions(unmet),
       isSourceClosed ? NO_PART : yield* warnOfClients(source, flow, mirrored),
       warnOfFallback(yield* readGuarantee(session), needsGrants),
+      { lines: [], warnings: stateWarnings },
       yield* chooseHeader(clusters, flow, names),
       yield* warnOfFailback(source, flow),
       yield* chooseAccess(config, flow, clusters)
@@ -299,10 +308,10 @@ const compose = Effect.fnUntraced(function*(request: InitRequest, env: Environme
     ["topics", request.topics?.map(toPattern) ?? [".*"], "Regular expressions on the whole name."]
   ]
   const withoutMode = yield* loadDraft(draft(source, ...identity), settings, request, env)
-  const { isSourceClosed, mode, reason: modeReason, warnings: ofState } = yield* fitMode(withoutMode, clusters)
+  const { mode, reason: modeReason, ...known } = yield* fitMode(withoutMode, clusters)
   const chosen: ReadonlyArray<Line> = [...identity, ["group.protocol", mode, modeReason]]
   const withMode = yield* loadDraft(draft(source, ...chosen), settings, request, env)
-  const { needsGrants, parts, topics } = yield* fitToClusters(withMode, clusters, request.topics, isSourceClosed)
+  const { needsGrants, parts, topics } = yield* fitToClusters(withMode, clusters, request.topics, known)
   return {
     yaml: referToSchema(request.out) +
       renderFirstFile(draft(source, ...chosen, ...parts.flatMap(({ lines }) => lines))),
@@ -310,7 +319,7 @@ const compose = Effect.fnUntraced(function*(request: InitRequest, env: Environme
     modeReason,
     needsGrants,
     topics,
-    warnings: [...[...settings, ...parts].flatMap(({ warnings }) => warnings), ...ofState]
+    warnings: [...settings, ...parts].flatMap(({ warnings }) => warnings)
   } satisfies InitReport
 })
 
