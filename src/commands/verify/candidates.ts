@@ -1,7 +1,7 @@
 /**
  * Finds the records that make the source's and the target's hash sums differ (digest.ts). A second pass splits the differing
- * hash buckets into smaller ones ("leaves"), and a third collects the records of the differing leaves. Only those are kept in
- * memory.
+ * hash buckets into smaller ones ("leaves"), unless most records differ. A third collects the records of the differing ones. Only
+ * those are kept in memory.
  */
 import { Effect } from "effect"
 import { lengthOf } from "../../kafka/group/fetch/rangeReader.ts"
@@ -103,15 +103,17 @@ const collect = Effect.fnUntraced(function*(
   return { ...matchRecords(source, target), truncated }
 })
 
-/** Plans the reads that find the differing records. `buckets`: the hash buckets whose sums differed in the first pass. */
-export const findCandidates = Effect.fnUntraced(function*(
+/** The sums of both sides, by bucket or by leaf. */
+export interface SumPair {
+  readonly expected: Sums
+  readonly actual: Sums
+}
+
+const sumLeaves = Effect.fnUntraced(function*(
   comparison: Comparison,
   pair: RangePair,
-  buckets: ReadonlyArray<number>
-): Effect.fn.Return<Candidates, WireError> {
-  if (buckets.length === 0) return { batches: [], incomplete: false }
-  const wanted = new Set(buckets)
-  const isWanted = (hash: Uint32Array): boolean => wanted.has(bucketOf(hash))
+  isWanted: (hash: Uint32Array) => boolean
+): Effect.fn.Return<SumPair, WireError> {
   comparison.onMore(passLength(pair))
   const expected = new Sums(LEAVES)
   const actual = new Sums(LEAVES)
@@ -124,21 +126,60 @@ export const findCandidates = Effect.fnUntraced(function*(
   yield* hashActual(comparison, pair, (_, hash) => {
     if (isWanted(hash) && !optional.take(hash)) actual.add(leafOf(hash), hash)
   })
-  // Batches are only half filled, to leave room for records that the target need not have: the bucket counts omit those.
-  const batchOfLeaf = new Int32Array(LEAVES).fill(-1)
+  return { expected, actual }
+})
+
+const countLarger = ({ actual, expected }: SumPair, bucket: number): number =>
+  Math.max(expected.countOf(bucket), actual.countOf(bucket))
+
+/** Batches are only half filled, to leave room for records that the target need not have: the counts omit those. */
+const getBatchSize = ({ maxCandidates }: Comparison): number => maxCandidates / 2
+
+/**
+ * False if the counts show that more records differ than fit in memory, as after a compaction of one side. Nearly all leaves would
+ * then differ too. The target's counts prove nothing if they include records that later passes leave out.
+ */
+const needsLeaves = (comparison: Comparison, pair: RangePair, sums: SumPair): boolean => {
+  const optional = lengthOf(pair.sources.map((source) => boundsOf(source, "optional")))
+  const differing = Math.abs(sums.expected.total - sums.actual.total) - optional
+  return differing <= comparison.maxCandidates || typeof pair.otherWriters === "function" ||
+    sums.expected.differing(sums.actual).some((bucket) => countLarger(sums, bucket) > getBatchSize(comparison))
+}
+
+/** Divides the differing buckets of `sums` into batches. `findBucket` returns -1 for a record that is in none. */
+const planBatches = (
+  comparison: Comparison,
+  pair: RangePair,
+  sums: SumPair,
+  findBucket: (hash: Uint32Array) => number
+): Candidates => {
+  const batchOf = new Map<number, number>()
   let [count, room, incomplete] = [0, 0, false]
-  for (const leaf of expected.differing(actual)) {
-    const size = Math.max(expected.countOf(leaf), actual.countOf(leaf))
+  for (const bucket of sums.expected.differing(sums.actual)) {
+    const size = countLarger(sums, bucket)
     if (size > comparison.maxCandidates) incomplete = true
     else {
-      if (size > room) [count, room] = [count + 1, comparison.maxCandidates / 2]
+      if (size > room) [count, room] = [count + 1, getBatchSize(comparison)]
       room -= size
-      batchOfLeaf[leaf] = count - 1
+      batchOf.set(bucket, count - 1)
     }
   }
   const batches = Array.from(
     { length: count },
-    (_, batch) => collect(comparison, pair, (hash) => isWanted(hash) && batchOfLeaf[leafOf(hash)] === batch)
+    (_, batch) => collect(comparison, pair, (hash) => batchOf.get(findBucket(hash)) === batch)
   )
   return { batches, incomplete }
+}
+
+/** Plans the reads that find the differing records. `sums` are those of the first pass. */
+export const findCandidates = Effect.fnUntraced(function*(
+  comparison: Comparison,
+  pair: RangePair,
+  sums: SumPair
+): Effect.fn.Return<Candidates, WireError> {
+  const buckets = new Set(sums.expected.differing(sums.actual))
+  if (buckets.size === 0 || !needsLeaves(comparison, pair, sums)) return planBatches(comparison, pair, sums, bucketOf)
+  const isWanted = (hash: Uint32Array): boolean => buckets.has(bucketOf(hash))
+  const leaves = yield* sumLeaves(comparison, pair, isWanted)
+  return planBatches(comparison, pair, leaves, (hash) => isWanted(hash) ? leafOf(hash) : -1)
 })

@@ -7,7 +7,7 @@ import type { WireError } from "../../kafka/wire/errors.ts"
 import type { TopicPartition } from "../../kafka/wire/partitionName.ts"
 import { addAmbiguous } from "./ambiguous.ts"
 import { countBacklog, readBacklog } from "./backlog.ts"
-import { findCandidates } from "./candidates.ts"
+import { findCandidates, type SumPair } from "./candidates.ts"
 import { nameConverters } from "./converters.ts"
 import { addDeletedCopies, findDeletedCopies } from "./deletedCopies.ts"
 import { countDifferences, describeComparison, listDifferences } from "./differences.ts"
@@ -15,7 +15,7 @@ import { bucketOf, BUCKETS, Fingerprints, type HashOptions, RecordHasher, Sums }
 import { readActual, readExpected } from "./expected.ts"
 import { explain, type Explanation } from "./explain.ts"
 import { compareInOrder, type EqualInOrder } from "./inOrder.ts"
-import { findStaleKeys } from "./lastValues.ts"
+import { findStaleKeys, NO_STALE_KEYS } from "./lastValues.ts"
 import { countLeftOut, scanSource, type Skipped } from "./leftOut.ts"
 import { alignRanges } from "./locate.ts"
 import { applyEarlierConfigs, findCleanedOriginals } from "./logHistory.ts"
@@ -109,16 +109,17 @@ const NO_DIFFERENCES: Explanation = {
   deadLettered: [],
   removedOnSource: 0,
   removedOnTarget: 0,
-  otherWriters: 0
+  otherWriters: 0,
+  stale: null
 }
 
 /**
  * Examines batches of candidates until one has an unexplained difference. A compacted partition gets only one batch:
  * superseded records can far outnumber the rest, and its last values are compared in full anyway.
  */
-const findDifferences = (comparison: Comparison, pair: RangePair, buckets: ReadonlyArray<number>, compacted: boolean) =>
+const findDifferences = (comparison: Comparison, pair: RangePair, sums: SumPair, compacted: boolean) =>
   Effect.gen(function*() {
-    const { batches, incomplete } = yield* findCandidates(comparison, pair, buckets)
+    const { batches, incomplete } = yield* findCandidates(comparison, pair, sums)
     let found = NO_DIFFERENCES
     let partial = incomplete
     for (const [i, collect] of batches.entries()) {
@@ -180,12 +181,13 @@ const compareSums = (comparison: Comparison, task: TargetTask, pair: RangePair, 
 
     const compacted = target.compacted || sources.some((source) => source.compacted)
     const buckets = expected.differing(actual.sums)
-    const { found: unmatched, partial } = yield* findDifferences(comparison, pair, buckets, compacted)
+    const sums = { expected, actual: actual.sums }
+    const { found: unmatched, partial } = yield* findDifferences(comparison, pair, sums, compacted)
     const [fatal] = skipped.flatMap((one) => one.fatal ?? [])
     // The copy of a record that cannot be compared matches nothing either.
     const found = fatal === undefined ? unmatched : { ...unmatched, foreign: [] }
     const isIdentical = buckets.length === 0 && expected.hasSameOrder(actual.sums)
-    const stale = compacted && !isIdentical ? yield* findStaleKeys(comparison, pair) : { count: 0, listed: [] }
+    const stale = found.stale ?? (compacted && !isIdentical ? yield* findStaleKeys(comparison, pair) : NO_STALE_KEYS)
     const leftOut = yield* countLeftOut(comparison, skipped, found.deadLettered)
     const problem = report.problem ?? fatal?.problem ?? null
     const differences = countDifferences(found)

@@ -50,6 +50,8 @@ const undoConverters = (record: HashedRecord): HashedRecord => ({
  */
 export class RecordHasher {
   #scratch = Buffer.alloc(0)
+  /** Writes numbers several times as fast as a Buffer's methods do. */
+  #view = new DataView(this.#scratch.buffer)
   /** The hash of the most recent record. */
   readonly words = new Uint32Array(4)
   readonly #bytes = new Uint8Array(this.words.buffer)
@@ -60,12 +62,14 @@ export class RecordHasher {
   }
 
   #reserve(size: number): void {
-    if (this.#scratch.length < size) this.#scratch = Buffer.allocUnsafe(size * 2)
+    if (this.#scratch.length >= size) return
+    this.#scratch = Buffer.allocUnsafeSlow(size * 2)
+    this.#view = new DataView(this.#scratch.buffer)
   }
 
   #put(bytes: Buffer | null, at: number): number {
-    this.#scratch.writeInt32LE(bytes === null ? -1 : bytes.length, at)
-    if (bytes !== null) bytes.copy(this.#scratch, at + 4)
+    this.#view.setInt32(at, bytes === null ? -1 : bytes.length, true)
+    if (bytes !== null) this.#scratch.set(bytes, at + 4)
     return at + 4 + (bytes?.length ?? 0)
   }
 
@@ -75,7 +79,7 @@ export class RecordHasher {
     let size = 32 + (record.key?.length ?? 0) + (record.value?.length ?? 0)
     for (const header of record.headers) size += 8 + header.key.length + (header.value?.length ?? 0)
     this.#reserve(size)
-    this.#scratch.writeBigInt64LE(this.#options.timestamps ? record.timestamp : 0n, 0)
+    this.#view.setBigInt64(0, this.#options.timestamps ? record.timestamp : 0n, true)
     let at = this.#put(record.key, 8)
     if (this.#options.ignoresContents !== true) {
       at = this.#put(record.value, at)

@@ -8,7 +8,7 @@ import { isProvenance } from "../../topics/provenanceHeader.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
 import { hashName, RecordHasher } from "./digest.ts"
 import { readActual } from "./expected.ts"
-import { isPending, isStale, type KeyState, readKeyStates } from "./lastValues.ts"
+import { findStaleKeys, isPending, isStale, type KeyState, type StaleKeys } from "./lastValues.ts"
 import { type Altered, type MatchCandidate, type MatchResult, matchRecords } from "./match.ts"
 import { type Comparison, isFlowAlone, type LogRange, type RangePair } from "./ranges.ts"
 import { toTargetRanges } from "../../offsets/run.ts"
@@ -21,6 +21,8 @@ export interface Explanation extends MatchResult {
   readonly removedOnSource: number
   readonly removedOnTarget: number
   readonly otherWriters: number
+  /** Null unless the explanation had to compare the last value of every key. */
+  readonly stale: StaleKeys | null
 }
 
 /** True if the target's log cleaner may have removed this source record. */
@@ -112,15 +114,15 @@ export const explain = Effect.fnUntraced(function*(
   const sourceCompacted = sources.some(({ compacted }) => compacted)
   const suspects = [...(target.compacted ? missing : []), ...(sourceCompacted ? extra : [])]
   const keys = new Set(suspects.flatMap(({ parts }) => parts.key ?? []))
-  if (keys.size > 0) {
-    const stateOf = yield* readKeyStates(comparison, pair, keys)
+  const stale = keys.size === 0 ? null : yield* findStaleKeys(comparison, pair, keys)
+  if (stale !== null) {
     const unless = (isCompacted: typeof isCompactedOnSource, logs: ReadonlyArray<LogRange>) => {
       let explainable = sum(logs.map(({ cleanedOffsets = Infinity }) => cleanedOffsets))
       return (candidate: MatchCandidate): boolean => {
         if (candidate.parts.key === null || explainable === 0) return true
-        const state = stateOf(candidate.parts.key)
+        const state = stale.states.get(candidate.parts.key)
         // No state: the log cleaner has removed the key from both sides since the candidate was read.
-        const isExplained = state === null || isCompacted(candidate, state, pair)
+        const isExplained = state === undefined || isCompacted(candidate, state, pair)
         if (isExplained) explainable--
         return !isExplained
       }
@@ -141,6 +143,7 @@ export const explain = Effect.fnUntraced(function*(
     deadLettered,
     removedOnTarget: undelivered.length - missing.length,
     removedOnSource,
-    otherWriters: allExtra.length - extra.length - removedOnSource
+    otherWriters: allExtra.length - extra.length - removedOnSource,
+    stale
   }
 })

@@ -7,7 +7,8 @@
 import { Effect } from "effect"
 import { lengthOf } from "../../kafka/group/fetch/rangeReader.ts"
 import type { Rec } from "../../kafka/wire/batch/records.ts"
-import { digestKey, KeyTable, NO_ROW, readWord, scanSlices } from "../../util/keyTable.ts"
+import type { WireError } from "../../kafka/wire/errors.ts"
+import { digestKey, type KeyTable, NO_ROW, readWord, scanSlices } from "../../util/keyTable.ts"
 import { digestBytes, digestParts } from "./digest.ts"
 import { type ExpectedVisitor, isOptional, readActual, readExpected } from "./expected.ts"
 import type { Comparison, RangePair } from "./ranges.ts"
@@ -114,7 +115,8 @@ const scanKeys = Effect.fnUntraced(function*(
         if (topic !== target.topic) return markDropped(record)
         const row = rowOf(record.key)
         if (row === NO_ROW) return
-        const [{ offset }, { columns }] = [record, keys]
+        const { offset } = record
+        const { columns } = keys
         if (columns.lastSource[row] !== index + 1) {
           columns.lastSource[row] = index + 1
           columns.sourceCount[row] = (columns.sourceCount[row] as number) + 1
@@ -138,18 +140,6 @@ const scanKeys = Effect.fnUntraced(function*(
     yield* read(source.optionalTo, yield* comparison.sourceEnd(source))
   }
 })
-
-/** Returns a lookup for the keys with these digests. It gives null for a key that neither side has. */
-export const readKeyStates = Effect.fnUntraced(
-  function*(comparison: Comparison, pair: RangePair, digests: ReadonlySet<string>) {
-    const keys = new KeyTable(makeColumns)
-    yield* scanKeys(comparison, pair, keys, (digest) => digests.has(digest))
-    return (digest: string): KeyState | null => {
-      const row = keys.find(digest)
-      return row === NO_ROW ? null : toKeyState(keys, row)
-    }
-  }
-)
 
 /** True if the key's last value on the target may be about to change, or was deliberately not mirrored. */
 export const isPending = ({ verdict }: KeyState): boolean => verdict === PENDING
@@ -191,12 +181,30 @@ const listKeys = Effect.fnUntraced(
   }
 )
 
+export interface StaleKeys {
+  readonly count: number
+  readonly listed: ReadonlyArray<StaleKey>
+  /** By digest: those of the `wanted` keys that either side has. */
+  readonly states: ReadonlyMap<string, KeyState>
+}
+
+export const NO_STALE_KEYS: StaleKeys = { count: 0, listed: [], states: new Map() }
+
 /** Checks every key. If they do not fit in memory, both sides are read once for each slice of the keys. */
-export const findStaleKeys = Effect.fnUntraced(function*(comparison: Comparison, pair: RangePair) {
+export const findStaleKeys = Effect.fnUntraced(function*(
+  comparison: Comparison,
+  pair: RangePair,
+  wanted: Iterable<string> = []
+): Effect.fn.Return<StaleKeys, WireError> {
+  const states = new Map<string, KeyState>()
   const listed: Array<StaleKey> = []
   let count = 0
   const checkSlice = Effect.fnUntraced(function*(keys: Keys) {
     yield* scanKeys(comparison, pair, keys, () => true)
+    for (const digest of wanted) {
+      const row = keys.find(digest)
+      if (row !== NO_ROW) states.set(digest, toKeyState(keys, row))
+    }
     const rows: Array<number> = []
     for (let row = 0; row < keys.size; row++) {
       if (isStale(toKeyState(keys, row), pair) && ++count <= LISTED) rows.push(row)
@@ -204,5 +212,5 @@ export const findStaleKeys = Effect.fnUntraced(function*(comparison: Comparison,
     if (rows.length > 0) listed.push(...yield* listKeys(comparison, pair, keys, rows))
   })
   yield* scanSlices(makeColumns, comparison.maxKeys, checkSlice, comparison.fetchSlot)
-  return { count, listed: listed.toSorted((a, b) => (a.sourceOffset ?? -1) - (b.sourceOffset ?? -1)) }
+  return { count, states, listed: listed.toSorted((a, b) => (a.sourceOffset ?? -1) - (b.sourceOffset ?? -1)) }
 })

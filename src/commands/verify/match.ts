@@ -58,6 +58,7 @@ const pairAltered = (
   const altered: Array<Altered> = []
   const paired = new Set<MatchCandidate>()
   for (const pairingKey of PAIRINGS) {
+    if (altered.length === Math.min(missing.length, extra.length)) break
     const waiting = Map.groupBy(missing, (candidate) => paired.has(candidate) ? null : pairingKey(candidate.parts))
     // Both lists are sorted by offset, so among equal candidates the nth source record is paired with the nth target record.
     const taken = new Map<string, number>()

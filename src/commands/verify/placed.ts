@@ -12,7 +12,7 @@ import { countBacklog, readBacklog } from "./backlog.ts"
 import { countDifferences, describeComparison, listDifferences } from "./differences.ts"
 import { readExpected } from "./expected.ts"
 import { explain } from "./explain.ts"
-import { findStaleKeys } from "./lastValues.ts"
+import { findStaleKeys, NO_STALE_KEYS } from "./lastValues.ts"
 import { countLeftOut } from "./leftOut.ts"
 import { matchRecords } from "./match.ts"
 import { matchPlaced, type PlacedTopic } from "./matchPlaced.ts"
@@ -98,7 +98,7 @@ const compareTopic = Effect.fnUntraced(function*(
   const unmatched = matchRecords(match.missing.first, fatal === undefined ? match.extra.first : [])
   const found = yield* explain(comparison, pair, { ...unmatched, doubled: match.doubled.first })
   const compacted = target.compacted || sources.some((source) => source.compacted)
-  const stale = compacted ? yield* findStaleKeys(comparison, pair) : { count: 0, listed: [] }
+  const stale = found.stale ?? (compacted ? yield* findStaleKeys(comparison, pair) : NO_STALE_KEYS)
   const leftOut = yield* countLeftOut(comparison, skipped, found.deadLettered)
   const isPartial = [match.missing, match.extra, match.doubled].some(({ count, first }) => count > first.length)
   const problem = sources.map(findReplayProblem).find((one) => one !== null) ?? fatal?.problem ?? null

@@ -378,7 +378,10 @@ describe("a comparison of a compacted topic", () => {
         assert.deepInclude(found, { equal: true, stale: 0 })
         return offsets / keys
       })
-      assert.strictEqual(yield* countReads(2_000), yield* countReads(200))
+      const reads = yield* countReads(2_000)
+      assert.strictEqual(reads, yield* countReads(200))
+      // Each key has three records. They are read side by side, for their sums, for a sample, and for the last values.
+      assert.isAtMost(reads, 4 * 3)
     }))
 })
 
