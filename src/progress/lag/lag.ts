@@ -131,8 +131,12 @@ const hasMoved = (before: PartitionState, facts: PartitionFacts, lag: number): b
   return processed < 0 || processed > deleted
 }
 
-const storeAccount = (state: PartitionState, facts: PartitionFacts, polledAtMs: number): void => {
-  const { held, lag, position } = accountFor(facts)
+/**
+ * `mirrored` is the ledger's offsets. A share group's start offset is stale, and a process knows only its own acknowledgements, so
+ * only the ledger gives every process the same position. It lists records before they are acknowledged, so the lag limits it.
+ */
+const storeAccount = (state: PartitionState, facts: PartitionFacts, mirrored: RangeSet, polledAtMs: number): void => {
+  const { held, lag, position, waiting } = accountFor(facts)
   if (lag === 0 || hasMoved(state, facts, lag)) {
     state.advancedAtMs = polledAtMs
     // The first poll cannot know for how long these records have waited.
@@ -142,7 +146,7 @@ const storeAccount = (state: PartitionState, facts: PartitionFacts, polledAtMs: 
   state.end = facts.end
   state.lag = lag
   state.held = size(held)
-  state.position = position
+  state.position = lag === 0 ? position : Math.min(subtract(waiting, mirrored)[0]?.first ?? Infinity, facts.end - lag)
 }
 
 /** What one poll has found in a partition. An offset is undefined if its request has failed. */
@@ -226,7 +230,7 @@ const updateLag = Effect.fnUntraced(function*(
       const archived = polled.group === undefined
         ? []
         : listArchived?.(at, { position, logStart: facts.logStart }) ?? []
-      storeAccount(state, withArchived(facts, position, archived), polledAtMs)
+      storeAccount(state, withArchived(facts, position, archived), yield* parts.doneIn(at), polledAtMs)
       parts.onLag(at.topic, at.partition, (state.lag ?? 0) + state.held)
       if (mode !== "share") continue
       const next = chooseCheckedPosition(parts, polled, {

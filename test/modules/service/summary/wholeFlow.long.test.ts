@@ -62,6 +62,20 @@ for (const protocol of ["share", "consumer"]) {
   })
 }
 
+test("every process has the same position and lag for a blocked partition of a share group", function*() {
+  const world = yield* makeRecoveryWorld([], { "group.protocol": "share" })
+  const both = yield* startProcesses(world, 2)
+  for (const _ of [1, 2, 3]) {
+    world.east.append("orders", 0, Array(400).fill({ value: "x" }))
+    yield* Effect.sleep("2 seconds")
+  }
+  world.east.append("orders", 0, [{ value: "x".repeat(3_000_000) }])
+  world.east.append("orders", 0, Array(9).fill({ value: "x" }))
+  yield* world.until(() => both.every(({ flow }) => flow().state === "blocked"))
+  yield* Effect.sleep("10 seconds")
+  for (const { flow } of both) assert.include(flow().partitions[0], { state: "blocked", position: 1_203, lag: 10 })
+})
+
 const MASK = { transforms: ["mask"], "transforms.mask.type": "MaskJson", "transforms.mask.fields": ["card"] }
 
 for (
