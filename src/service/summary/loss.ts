@@ -208,6 +208,10 @@ const addAbsences = (answer: AnswerStatus, absences: ReadonlyArray<Absence>): An
   }
 }
 
+/** Only the failover check finds what the target lacks besides the lag, so until it has a result, nothing is known to be safe. */
+const isUnchecked = ({ failover }: ReportedFlow): boolean =>
+  failover === null || failover?.findings.some(({ code }) => findDefinition(code)?.kind === "failure") === true
+
 const describePromoted = (flow: ReportedFlow): AnswerStatus => {
   const { partitions, source, target } = flow
   const lags = partitions.flatMap(({ lastKnownLag }) => lastKnownLag ?? [])
@@ -221,6 +225,10 @@ const describePromoted = (flow: ReportedFlow): AnswerStatus => {
       verdict,
       details: [`Only "${source}" has them, until its retention deletes them.`, ...details]
     }
+  }
+  if (isUnchecked(flow)) {
+    const doubt = `Every topic is promoted, but "${source}" may have records that were not mirrored.`
+    return { severity: "unknown", verdict: "not checked yet", details: [doubt, ...details] }
   }
   return { severity: "unknown", verdict: "nothing more: every topic is promoted", details }
 }
@@ -244,5 +252,8 @@ export const describeLoss = (facts: SummaryFacts): AnswerStatus => {
   const answer = obstacle === null
     ? addAbsences(measureLoss(facts), [...found, ...listMissedByTasks(flow)])
     : addAbsences(recallLoss(facts, obstacle), found)
-  return { ...answer, details: [...answer.details, ...describeGroups(facts)] }
+  const details = [...answer.details, ...describeGroups(facts)]
+  return answer.severity === "ok" && isUnchecked(flow)
+    ? { severity: "unknown", verdict: `${answer.verdict}, but the copies are not checked yet`, details }
+    : { ...answer, details }
 }

@@ -31,6 +31,18 @@ describe("what is at risk", () => {
     assert.include(describeLoss(addFindings(WELL, ...findings)), { severity, verdict })
   })
 
+  it("is not called safe before the copies are checked, or after a check has failed", () => {
+    const promoted = { ...WELL, flow: { ...WELL.flow, topics: [{ topic: "logs", state: "promoted" as const }] } }
+    assert.match(describeLoss(promoted).verdict, /^nothing more/)
+    for (const facts of [WELL, promoted]) {
+      const restarted = { ...facts, flow: { ...facts.flow, failover: null } }
+      for (const unchecked of [restarted, addFindings(facts, makeFlowFinding("step-failed", "timed out"))]) {
+        assert.strictEqual(describeLoss(unchecked).severity, "unknown")
+        assert.match(describeLoss(unchecked).verdict, /not checked yet$/)
+      }
+    }
+  })
+
   it("has the lag too, also during an outage", () => {
     const lagging = { ...WELL, flow: { ...WELL.flow, partitions: [partition("orders", 0, { lag: 41 })] } }
     for (const facts of [lagging, SOURCE_DOWN]) {
