@@ -59,7 +59,7 @@ layer(Chromium.layer)("the page", (it) => {
         const { complaints, page } = yield* opened({ scheme: "light", size }, SHOPS)
         const links = page.locator(".overview tbody a")
         const names = yield* promised(() => links.allInnerTexts())
-        assert.deepStrictEqual([names.length, ...names.slice(0, 3)], [200, "sales-42", "sales-88", "prices-17"])
+        assert.deepStrictEqual([names.length, ...names.slice(0, 3)], [200, "sales-42", "prices-17", "sales-17"])
         yield* promised(() => page.screenshot({ path: join(pictures, `200-flows-${name}.png`) }))
         const overflow =
           "(({ clientWidth, scrollWidth }) => scrollWidth - clientWidth)(document.querySelector('.scroll'))"
@@ -203,7 +203,7 @@ layer(Chromium.layer)("the page", (it) => {
       assert.include(yield* text("section[aria-label='Flow clicks to west']"), "connection refused")
       const orders = yield* text("section[aria-label='Flow orders to west']")
       for (const part of ["12.2K", "488K", "17", "Show all 36"]) assert.include(orders, part)
-      assert.strictEqual(yield* promised(() => page.title()), "2 of 3 flows need attention · onceover")
+      assert.match(yield* promised(() => page.title()), /^1 partition is blocked .*; 2 of 3 flows need attention/)
     })))
 
   it.effect("answers the four questions on its first screen while the source of 300 topics is down", () =>

@@ -1,14 +1,10 @@
 /** The page of two real processes of one flow, between embedded clusters. The tests are steps of one story, so they run in order. */
 import { assert, layer } from "@effect/vitest"
 import { Context, Effect, Exit, Layer, Scope } from "effect"
-import { mkdirSync } from "node:fs"
-import { join } from "node:path"
-import type { Page } from "playwright-core"
 import { Consumer } from "../scripts/docs/runbooks/consumer.ts"
 import { produce, startSite } from "../scripts/docs/runbooks/site.ts"
 import { mirrorConfig, startOnceover } from "../test/kit/onceover.ts"
-import { until } from "../test/kit/until.ts"
-import { DESKTOP, launch, open, PHONE } from "./stand.ts"
+import { awaitText, DESKTOP, launch, listRows, open, PHONE, photograph } from "./stand.ts"
 
 const LONG_TOPIC = "com.example.Logistics.warehouse.inventory.reservations.confirmed.v2"
 const TOPICS = ["orders", "invoices", "refunds", "returns", "payments", LONG_TOPIC]
@@ -48,25 +44,6 @@ const startStory = Effect.gen(function*() {
 
 class Story extends Context.Service<Story, Effect.Success<typeof startStory>>()("test/Story") {}
 
-const pictures = join(import.meta.dirname, "../.work/page")
-
-const photograph = (page: Page, name: string, fullPage = true) => {
-  mkdirSync(pictures, { recursive: true })
-  return page.screenshot({ path: join(pictures, `processes-${name}.png`), fullPage })
-}
-
-/** Waits until the page has every pattern, and returns its text. */
-const awaitText = async (page: Page, ...patterns: ReadonlyArray<RegExp>): Promise<string> => {
-  let text = ""
-  await until(async () => {
-    text = await page.locator("body").innerText()
-    return patterns.every((pattern) => pattern.test(text))
-  }, { what: () => `${patterns.filter((one) => !one.test(text)).join(", ")} in\n${text}`, everyMs: 500 })
-  return text
-}
-
-const listRows = (page: Page, table: string) => page.getByRole("region", { name: table }).locator("tbody tr")
-
 layer(Layer.effect(Story, startStory), { excludeTestServices: true })("the pages of two processes", (it) => {
   const step = (name: string, body: (story: Story["Service"]) => Promise<void>) =>
     it.effect(name, () => Story.use((story) => Effect.promise(() => body(story))))
@@ -79,7 +56,7 @@ layer(Layer.effect(Story, startStory), { excludeTestServices: true })("the pages
       const links = await desktop.locator(".processes a").allInnerTexts()
       assert.sameMembers(links, [first.process.url, second.process.url])
     }
-    await photograph(second.desktop, "healthy-desktop")
+    await photograph(second.desktop, "processes-healthy-desktop")
   })
 
   step("a long name leaves every row's lag on the screen, and the filter ignores case", async ({ second }) => {
@@ -94,7 +71,7 @@ layer(Layer.effect(Story, startStory), { excludeTestServices: true })("the pages
       assert.strictEqual(await rows.count(), 2)
       await page.getByLabel("Filter partitions").fill("")
     }
-    await photograph(second.phone, "healthy-phone")
+    await photograph(second.phone, "processes-healthy-phone")
   })
 
   step("both show a blocked partition with its command, and mark the group that would read again", async (story) => {
@@ -112,8 +89,8 @@ layer(Layer.effect(Story, startStory), { excludeTestServices: true })("the pages
     for (const [name, { desktop, phone }] of Object.entries({ first, second })) {
       await awaitText(desktop, /billing.*\s+1,234/s, /1 would read records again/)
       assert.include(await desktop.locator("tr.marked").innerText(), "billing")
-      await photograph(desktop, `blocked-${name}-desktop`)
-      await photograph(phone, `blocked-${name}-phone`)
+      await photograph(desktop, `processes-blocked-${name}-desktop`)
+      await photograph(phone, `processes-blocked-${name}-phone`)
     }
   })
 
@@ -125,9 +102,9 @@ layer(Layer.effect(Story, startStory), { excludeTestServices: true })("the pages
     assert.isTrue(y >= 0 && y + height < PHONE.height, `the banner is at ${y}`)
     const filter = await second.phone.evaluate("getComputedStyle(document.querySelector('.flow')).filter")
     assert.strictEqual(filter, "grayscale(1)")
-    await photograph(second.phone, "stale-phone", false)
+    await photograph(second.phone, "processes-stale-phone", false)
     await awaitText(second.desktop, /The service is not responding/)
-    await photograph(second.desktop, "stale-desktop", false)
+    await photograph(second.desktop, "processes-stale-desktop", false)
     // The block is this process's own by then, whichever had it before.
     await awaitText(first.desktop, /^(?![^]*2 processes)/, /orders-0: /)
   })
@@ -137,7 +114,7 @@ layer(Layer.effect(Story, startStory), { excludeTestServices: true })("the pages
     await awaitText(first.desktop, /target "west" is unreachable/, /groups unknown/, /billing\s+unknown/)
     assert.notInclude(await first.desktop.locator("body").innerText(), "by another process")
     assert.notInclude((await listRows(first.desktop, "Partitions of standby").allInnerTexts()).join(), "mirroring")
-    await photograph(first.desktop, "target-down-desktop")
-    await photograph(first.phone, "target-down-phone")
+    await photograph(first.desktop, "processes-target-down-desktop")
+    await photograph(first.phone, "processes-target-down-phone")
   })
 })

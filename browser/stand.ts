@@ -1,9 +1,11 @@
 /** A served page with documents of the test's, and a browser in front of it. */
 import { Effect, type Scope } from "effect"
+import { join } from "node:path"
 import { type Browser, chromium, type Page } from "playwright-core"
 import type { HistoryDocument } from "../src/metrics/history.ts"
 import { serveHttp } from "../src/metrics/http.ts"
 import { addSummaries, type Status } from "../test/kit/statusDocuments.ts"
+import { until } from "../test/kit/until.ts"
 
 /** What a browser as root in a closed network needs. */
 const FLAGS = [
@@ -81,3 +83,41 @@ export const open = (
     yield* Effect.promise(() => page.goto(`${url}/`))
     return { page, complaints, hosts }
   })
+
+export const photograph = (page: Page, name: string, fullPage = true) =>
+  page.screenshot({ path: join(import.meta.dirname, `../.work/page/${name}.png`), fullPage })
+
+/** Waits until the page has every pattern, and returns its text. */
+export const awaitText = async (page: Page, ...patterns: ReadonlyArray<RegExp>): Promise<string> => {
+  let text = ""
+  await until(async () => {
+    text = await page.locator("body").innerText()
+    return patterns.every((pattern) => pattern.test(text))
+  }, {
+    what: () => `${patterns.filter((one) => !one.test(text)).join(", ")} in\n${text}`,
+    everyMs: 500,
+    timeoutMs: 90_000
+  })
+  return text
+}
+
+export const listRows = (page: Page, table: string) => page.getByRole("region", { name: table }).locator("tbody tr")
+
+/** The visible words that lie beyond the screen's edge, and the ordinary ones that are broken over two lines. */
+export const listMisplacedWords = (page: Page): Promise<ReadonlyArray<string>> =>
+  page.evaluate(`(() => {
+    const misplaced = []
+    const texts = document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT)
+    for (let node; node = texts.nextNode();) {
+      if (!node.parentElement.checkVisibility() || node.parentElement.closest(".unseen")) continue
+      for (const { 0: word, index } of node.data.matchAll(/\\S+/g)) {
+        const range = new Range()
+        range.setStart(node, index)
+        range.setEnd(node, index + word.length)
+        const lines = [...range.getClientRects()]
+        const isBroken = /^[a-z]+$/i.test(word) && lines.length > 1
+        if (isBroken || lines.some(({ right }) => right > innerWidth)) misplaced.push(word)
+      }
+    }
+    return misplaced
+  })()`)

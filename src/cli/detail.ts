@@ -32,7 +32,7 @@ export const listNames = (names: ReadonlyArray<string>, detail: Detail, limit?: 
 }
 
 /** Sorts orders-2 before orders-10. */
-export const compareNames = (a: string, b: string): number => a.localeCompare(b, "en", { numeric: true })
+const compareNames = (a: string, b: string): number => a.localeCompare(b, "en", { numeric: true })
 
 export interface TableLayout<A> {
   readonly head: ReadonlyArray<string>

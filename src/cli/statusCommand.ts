@@ -6,7 +6,8 @@ import type { ResolvedConfig } from "../config/types.ts"
 import { partitionNameOf } from "../kafka/wire/partitionName.ts"
 import { hasStrayUserInfo, HIDDEN, holdsSecret } from "../kafka/wire/settings.ts"
 import { type FlowStatus, StatusDocument, type StatusInput, TOPIC_STATES } from "../metrics/status.ts"
-import { MAX_USUAL_LAG_SECONDS } from "../service/summary/conditions.ts"
+import { hasCurrentLatency } from "../metrics/page/format.js"
+import { compareFlows, findState, findTrouble, hasTopics, MAX_UNTABULATED } from "../metrics/page/overall.js"
 import { escapeControls, escapeDocument, escapeStrings } from "../util/escapeControls.ts"
 import { plainError } from "../util/plainError.ts"
 import { pluralize } from "../util/plural.ts"
@@ -28,7 +29,7 @@ import {
 import { type Audience, type Detail, fitReport, listNames, renderTable, shortenLines, takeShown } from "./detail.ts"
 import { describeMoved } from "./failoverLines.ts"
 import { pointToReference, renderAdviceStatus, renderFindings } from "./findingLines.ts"
-import { announceFlows, compareFlows, findTrouble, hasTopics, MAX_UNTABULATED, renderFlowTable } from "./flowTable.ts"
+import { announceFlows, renderFlowTable } from "./flowTable.ts"
 import { guaranteeLines } from "./guaranteeLines.ts"
 import { announceFlow, renderSummary, renderSymptoms, renderWarnings } from "./summaryLines.ts"
 import { indent } from "./table.ts"
@@ -161,10 +162,6 @@ const seconds = (n: number | null): string =>
   n === null ? "?" : n < 1 ? `${Math.max(1, Math.round(n * 1000))} ms` : `${n < 60 ? n.toFixed(1) : number(n)} s`
 
 type Partition = FlowStatus["partitions"][number]
-
-/** A latency is that of the last mirrored batch. Once a backlog is mirrored, or records stop, it says nothing about the present. */
-const hasCurrentLatency = ({ lag, latencySeconds, rate }: Partition): boolean =>
-  rate > 0 && (lag !== 0 || (latencySeconds ?? 0) <= MAX_USUAL_LAG_SECONDS)
 
 /** The topics that are not in the state "mirroring". */
 const listStopped = ({ topics }: FlowStatus): ReadonlyMap<string, string> =>
@@ -376,12 +373,13 @@ const renderFlow = (flow: FlowStatus, detail: Detail, wallMs: number, isFirst: b
   if (detail !== "full" && !isFirst && !hasTopics(flow) && flow.summary.causes.length === 0) {
     return `${heading}  has no topics in this direction`
   }
+  const { since, state } = findState(flow)
   const lines = [
     ...renderSummary(flow.summary, detail, wallMs, flow.isFailoverDisabled),
     "",
     ...renderSymptoms(flow.summary, detail),
     ...renderWarnings(flow.summary, detail),
-    `state      ${flow.offline === undefined ? flow.state : "offline"} (since ${flow.offline?.since ?? flow.since})`,
+    `state      ${state}${since === undefined ? "" : ` (since ${since})`}`,
     ...formatContact(flow, wallMs),
     ...formatFailover(flow, detail),
     ...guaranteeLines(flow.guarantee, "not known yet"),
@@ -467,7 +465,10 @@ const colourOf = (state: string): number => COLOURS[state] ?? 33
 /** Colours the state of a flow or partition. Truncate the line first, so that no escape sequence is cut. */
 const paint = (line: string): string =>
   line
-    .replace(/^( {2}state {6})(\w+)/, (_, head: string, state: string) => head + colourize(colourOf(state), state))
+    .replace(
+      /^( {2}state {6})((?:partly )?\w+)/,
+      (_, head: string, state: string) => head + colourize(colourOf(state), state)
+    )
     .replace(
       /^( {2}.* {2})(blocked|failed)(: |$)/,
       (_, head: string, state: string, tail: string) => head + colourize(colourOf(state), state) + tail

@@ -28,6 +28,7 @@ const SCRIPTS = [
   "summary.js",
   "advice.js",
   "migration.js",
+  "search.js",
   "searchTable.js",
   "groups.js",
   "partitions.js",

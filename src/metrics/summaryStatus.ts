@@ -14,6 +14,8 @@ export const CauseStatus = Schema.Struct({
   mayBeOlder: Schema.Boolean,
   /** It is the outage of a site, which is an ordinary state. */
   isOffline: Schema.optionalKey(Schema.Boolean),
+  /** It is the outage of a whole cluster that the flow needs. An idle flow's `state` can stay "running" in one. */
+  stopsMirroring: Schema.optionalKey(Schema.Boolean),
   /** The error or finding that describes it best. */
   evidence: Schema.NullOr(AdviceStatus),
   /** The other errors and findings that follow from it. */

@@ -53,10 +53,13 @@ export const setAttribute = (at, name, value) => {
  * @param {ReadonlyArray<Element>} wanted
  */
 export const setChildren = (parent, wanted) => {
+  const focused = /** @type {HTMLElement | SVGElement | null} */ (document.activeElement)
   for (const child of [...parent.children]) if (!wanted.includes(child)) child.remove()
   wanted.forEach((child, n) => {
     if (parent.children[n] !== child) parent.insertBefore(child, parent.children[n] ?? null)
   })
+  // An element loses the focus when it moves.
+  if (focused !== document.activeElement) focused?.focus({ preventScroll: true })
 }
 
 /**

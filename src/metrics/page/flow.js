@@ -2,6 +2,7 @@
 import { element, setAttribute, setText, whenChanged } from "./dom.js"
 import { makeGroups } from "./groups.js"
 import { makeMigration } from "./migration.js"
+import { findState } from "./overall.js"
 import { makePartitions } from "./partitions.js"
 import { makePlot } from "./plot.js"
 import { makeProcesses } from "./processes.js"
@@ -159,7 +160,7 @@ const showLimits = ({ throttling = [], topics }, notice) => {
       quota === null ? [] : [`Throttled on ${cluster} by ${quota}, ${span(seconds)} in total`]
     )
   ]
-  notice.replaceChildren(...lines.map((line) => element("p", {}, [line])))
+  setText(notice, lines.join("\n"))
 }
 
 /** @param {Flow} flow */
@@ -195,7 +196,7 @@ export const makeFlow = ({ mode, name }) => {
   const route = element("p", { class: "quiet" })
   const state = element("p", { class: "pill" })
   const summary = makeSummary()
-  const limits = element("div", { class: "quiet" })
+  const limits = element("p", { class: "limits quiet" })
   const groups = makeGroups(name)
   const guarantee = makeGuarantee()
   const warnings = makeNotes("warning")
@@ -233,13 +234,15 @@ export const makeFlow = ({ mode, name }) => {
     groups.node,
     partitions.node
   ])
-  let bytesPerSecond = ""
+  /** The mean size of a record in the history's last step that had any. The history's own rates are of an earlier period. */
+  let recordSize = 0
   return {
     node,
     show: (flow, wallMs) => {
       setText(route, `${flow.source} → ${flow.target}, ${flow.mode} group, ${counted(flow.lanes, "lane")}`)
-      const shown = flow.offline === undefined ? flow : { state: "offline", since: flow.offline.since }
-      setText(state, `${shown.state} for ${span((wallMs - Date.parse(shown.since)) / 1000)}`)
+      const shown = findState(flow)
+      const duration = shown.since === undefined ? "" : ` for ${span((wallMs - Date.parse(shown.since)) / 1000)}`
+      setText(state, shown.state + duration)
       setAttribute(state, "class", `pill ${toneOf(shown.state)}`)
       summary.show(flow, wallMs)
       showLimits(flow, limits)
@@ -253,7 +256,8 @@ export const makeFlow = ({ mode, name }) => {
       const t = flow.totals
       const isShared = (flow.processes?.length ?? 0) > 1
       const own = isShared ? " by this process" : ""
-      tiles.rate.set(`${rate(throughput(flow))}/s`, isShared ? "records, in all processes" : bytesPerSecond)
+      const volume = recordSize > 0 ? `, ${bytes(recordSize * throughput(flow))}/s` : ""
+      tiles.rate.set(`${rate(throughput(flow))}/s`, `records${isShared ? ", in all processes" : volume}`)
       tiles.lag.set(brief(lagOf(flow)), describeLag(flow))
       const slowest = latencyOf(flow)
       const isMirroring = throughput(flow) > 0
@@ -273,8 +277,8 @@ export const makeFlow = ({ mode, name }) => {
       // A flow that never ran has nothing to plot.
       plots.hidden = found === undefined ||
         found.lag.every((n) => n === null) && found.recordsPerSecond.every((n) => !n)
-      const last = found?.bytesPerSecond.findLast((n) => n !== null)
-      bytesPerSecond = last === undefined || last === null ? "" : `${bytes(last)}/s`
+      const last = found?.recordsPerSecond.findLastIndex(Boolean) ?? -1
+      recordSize = (found?.bytesPerSecond[last] ?? 0) / (found?.recordsPerSecond[last] ?? 1)
       records.draw({ times: history.times, values: found?.recordsPerSecond ?? history.times.map(() => null), wallMs })
       lag.draw({ times: history.times, values: found?.lag ?? history.times.map(() => null), wallMs })
     }

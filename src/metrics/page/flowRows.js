@@ -1,17 +1,15 @@
-/** Determines the rows of the table of flows. It uses no DOM, so tests can read them without a browser. */
+/** Determines the rows of the table of flows. It uses no DOM, so `onceover status` shares it. */
 import { count, span } from "./format.js"
-import { compareFlows, findTrouble, TONES } from "./overall.js"
+import { compareFlows, findState, findWorstCause, TONES } from "./overall.js"
+import { search } from "./search.js"
 
 /** @import { Flow } from "./overall.js" */
-
-/** More flows than this get the table. `onceover status` has the same limit. */
-export const MAX_UNTABULATED = 3
 
 /** A younger lag comes and goes, and would reorder the rows at every refresh. */
 const NOTABLE_SECONDS = 10
 
 /** When the cluster that has been silent for longer last responded. Null if that is unknown. @param {Flow} flow */
-export const findContact = ({ contacts, offline }) => {
+const findContact = ({ contacts, offline }) => {
   const times = contacts.filter(({ cluster }) => cluster === (offline?.cluster ?? cluster)).map(({ at }) => at)
   return times.length > 0 && times.every((at) => at !== null) ? Math.min(...times.map(Date.parse)) : null
 }
@@ -41,12 +39,14 @@ const formatLag = ({ offline, partitions, source, state, topics }) => {
 /** @param {Flow} flow @param {number} wallMs */
 const toRow = (flow, wallMs) => {
   const { lagSeconds, name, offline, source, state, summary, target } = flow
-  const cause = findTrouble(flow) ?? summary.causes[0]
+  const cause = findWorstCause(flow)
   const contactMs = findContact(flow)
   return {
     name,
+    source,
+    target,
     route: `${source} → ${target}`,
-    state: offline === undefined ? state : "offline",
+    state: findState(flow).state,
     tone: cause !== undefined ? TONES[cause.severity] : state === "running" ? "good" : "idle",
     lag: formatLag(flow),
     age: lagSeconds === null || offline?.cluster === source ? "unknown" : span(lagSeconds),
@@ -64,9 +64,6 @@ const toRow = (flow, wallMs) => {
  * @param {string} filter
  */
 export const listRows = (flows, wallMs, filter) => {
-  const words = filter.toLowerCase().split(/\s+/)
-  return flows.toSorted(compareRows).map((flow) => toRow(flow, wallMs)).filter(({ cause, name, route, state }) => {
-    const text = [name, route, state, cause].join(" ").toLowerCase()
-    return words.every((word) => text.includes(word))
-  })
+  const rows = flows.toSorted(compareRows).map((flow) => toRow(flow, wallMs))
+  return search(rows, filter, ({ cause, name, source, state, target }) => [name, source, target, state, cause])
 }

@@ -8,12 +8,12 @@ import { count, counted } from "./format.js"
 
 /** @type {ReadonlyArray<{ readonly title: string, readonly field: keyof FlowRow, readonly style: string }>} */
 const COLUMNS = [
-  { title: "Clusters", field: "route", style: "name wide" },
   { title: "State", field: "state", style: "" },
+  { title: "Cause", field: "cause", style: "reason" },
   { title: "Lag", field: "lag", style: "number" },
-  { title: "Age", field: "age", style: "number" },
+  { title: "Age", field: "age", style: "number wide" },
   { title: "Last contact", field: "contact", style: "number" },
-  { title: "Cause", field: "cause", style: "name wide" }
+  { title: "Clusters", field: "route", style: "name wide" }
 ]
 
 /** The name of the flow that an address selects, or null. @param {Pick<URL, "hash">} address */

@@ -1,10 +1,9 @@
 /** The page's entry point. It polls /status and /history and renders them. */
 import { byId, element, setAttribute, setChildren, setText } from "./dom.js"
 import { makeFlow } from "./flow.js"
-import { MAX_UNTABULATED } from "./flowRows.js"
 import { makeFlowTable, readSelection } from "./flowTable.js"
 import { clock, span } from "./format.js"
-import { describeOverall, sortFlows } from "./overall.js"
+import { compareFlows, describeOverall, findState, MAX_UNTABULATED } from "./overall.js"
 
 /** @import { StatusInput } from "../status.ts" */
 /** @import { HistoryDocument } from "../history.ts" */
@@ -39,7 +38,7 @@ const fetchJson = async (path) => {
 const listDetailed = (status) =>
   status.flows.length > MAX_UNTABULATED
     ? status.flows.filter(({ name }) => name === readSelection())
-    : sortFlows(status)
+    : status.flows.toSorted(compareFlows)
 
 /** @param {StatusInput} status */
 const showFlows = (status) => {
@@ -67,7 +66,7 @@ const show = (status) => {
   setAttribute(byId("overall"), "class", `pill ${tone}`)
   document.title = tone === "good" ? "onceover" : `${text} · onceover`
   showFlows(status)
-  const states = status.flows.map((flow) => `${flow.name} is ${flow.state}`)
+  const states = status.flows.map((flow) => `${flow.name} is ${findState(flow).state}`)
   announce(states.length > MAX_UNTABULATED ? text : states.join(", "))
 }
 

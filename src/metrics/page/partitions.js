@@ -1,6 +1,7 @@
 /** Renders a flow's partitions as a sortable, filterable table. Rows are reused across refreshes. */
 import { element, setAttribute, setChildren, setText } from "./dom.js"
 import { count, hasCurrentLatency, latency, counted, NO_LATENCY, rate } from "./format.js"
+import { search } from "./search.js"
 
 /** @import { StatusInput } from "../status.ts" */
 /** @typedef {StatusInput["flows"][number]["partitions"][number] & { topicState?: string | undefined }} Partition */
@@ -93,17 +94,19 @@ export const makePartitions = (flow) => {
   ])
   const node = element("div", {}, [element("div", { class: "bar" }, [title, label]), scroll, more])
   // The worst partitions come first, until the user chooses a column.
-  const view = { column: -1, down: false, all: false, filter: "" }
+  const view = { column: -1, down: false, all: false }
   /** @type {Map<string, HTMLTableRowElement>} */
   const rows = new Map()
   /** @type {ReadonlyArray<Partition>} */
   let known = []
 
   const render = () => {
-    const order = COLUMNS[view.column]?.order ?? worstFirst
-    const found = known
-      .filter((p) => [nameOf(p), p.targetTopic].some((name) => name.toLowerCase().includes(view.filter)))
-      .toSorted((a, b) => (view.down ? order(b, a) : order(a, b)) || byName(a, b))
+    const order = COLUMNS[view.column]?.order
+    const sorted = known.toSorted((a, b) => worstFirst(a, b) || byName(a, b))
+    const matching = search(sorted, filter.value, (p) => [nameOf(p), p.topic, p.targetTopic])
+    const found = order
+      ? matching.toSorted((a, b) => (view.down ? order(b, a) : order(a, b)) || byName(a, b))
+      : matching
     const shown = view.all ? found : found.slice(0, FIRST_ROWS)
     setChildren(body, shown.map((p) => fill(rows, p)))
     heads.forEach((head, n) =>
@@ -125,10 +128,7 @@ export const makePartitions = (flow) => {
       render()
     })
   )
-  filter.addEventListener("input", () => {
-    view.filter = filter.value.trim().toLowerCase()
-    render()
-  })
+  filter.addEventListener("input", render)
   more.addEventListener("click", () => {
     view.all = !view.all
     render()

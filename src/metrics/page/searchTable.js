@@ -1,6 +1,7 @@
 /** A table of text with a search box. It shows its first rows, and a button shows the rest. */
 import { element, setText } from "./dom.js"
 import { count } from "./format.js"
+import { search } from "./search.js"
 
 /** A row's cells, each with its lines. The first cell names the row. @typedef {ReadonlyArray<ReadonlyArray<string>>} Row */
 
@@ -24,13 +25,13 @@ const makeRow = (cells, isMarked) =>
  */
 export const makeSearchTable = (title, flow, columns) => {
   const heading = element("h3")
-  const search = element("input", { type: "search", autocomplete: "off", spellcheck: "false" })
+  const input = element("input", { type: "search", autocomplete: "off", spellcheck: "false" })
   const more = element("button", { class: "more-rows", type: "button" })
   const head = element("thead", {}, [element("tr", {}, columns.map((name) => element("th", { scope: "col" }, [name])))])
   const body = element("tbody")
   const region = { class: "scroll", tabindex: "0", role: "region", "aria-label": `${title} of ${flow}` }
   const scroll = element("div", region, [element("table", {}, [head, body])])
-  const label = element("label", {}, [`Search ${title.toLowerCase()} of ${flow}`, search])
+  const label = element("label", {}, [`Search ${title.toLowerCase()} of ${flow}`, input])
   const node = element("div", { class: "listing" }, [element("div", { class: "bar" }, [heading, label]), scroll, more])
   /** @type {ReadonlyArray<Row>} */
   let rows = []
@@ -41,8 +42,8 @@ export const makeSearchTable = (title, flow, columns) => {
   let drawn = ""
 
   const render = () => {
-    const wanted = search.value.trim().toLowerCase()
-    const found = rows.filter((cells) => cells.flat().some((line) => line.toLowerCase().includes(wanted)))
+    const wanted = input.value.trim()
+    const found = search(rows, wanted, (cells) => cells.flat())
     const shown = showsAll ? found : found.slice(0, FIRST_ROWS)
     node.hidden = rows.length === 0
     scroll.hidden = found.length === 0
@@ -57,7 +58,7 @@ export const makeSearchTable = (title, flow, columns) => {
     drawn = current
   }
 
-  search.addEventListener("input", render)
+  input.addEventListener("input", render)
   more.addEventListener("click", () => {
     showsAll = !showsAll
     render()

@@ -13,7 +13,7 @@ const AFTER_REBUILD = {
 const isUnprotected = ({ code }: { readonly code?: string }): boolean => code === UNPROTECTED
 
 /** After a failover, the old primary's outage stops no record. It only leaves the new primary without a standby. */
-const restateUnprotected = (facts: SummaryFacts, cause: Cause): Cause => {
+const restateUnprotected = (facts: SummaryFacts, { stopsMirroring: _, ...cause }: Cause): Cause => {
   const { flow: { failover, source, target }, makeCommand, problems } = facts
   const found = problems.find(isUnprotected)
   const remedyLines = layOutRemedies(

@@ -119,6 +119,7 @@ const toOutageCause = (facts: SummaryFacts, outage: Outage, symptoms: ReadonlyAr
     code: first.code,
     severity: isTotal || symptoms.some(({ finding }) => finding.severity === "problem") ? "problem" : "risk",
     headline: describeOutage(facts, outage),
+    ...isTotal && { stopsMirroring: true },
     ...hasLastResponse
       ? { ...dateCause(facts, Math.min(sinceMs, lastResponseMs)), mayBeOlder: false }
       : dateCause(facts, sinceMs),

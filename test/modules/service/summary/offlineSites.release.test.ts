@@ -123,6 +123,8 @@ test("a process is not ready if the centre is down, if it reaches no site, or if
   const withoutCentre = yield* watch(90)
   assert.isFalse(readiness(withoutCentre).ready)
   assert.strictEqual(describeOverall(withoutCentre).tone, "bad")
+  assert.match(describeOverall(withoutCentre).text, /^the \w+ "centre" is unreachable; 4 of 4 flows/)
+  assert.lengthOf(renderStatus(withoutCentre, "brief").match(/^\w+-\w+ +blocked .*"centre"/gm), 4)
   centre.startBroker(1)
   assertReady(yield* watch(90))
 
