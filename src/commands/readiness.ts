@@ -1,14 +1,12 @@
 /** The failover check, as `check` reports it. */
 import { Effect } from "effect"
-import { CATALOG } from "../catalog/catalog.ts"
-import { isFailoverDisabled } from "../config/purpose.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
 import { openSession } from "./session/flowSession.ts"
 import type { JudgedFinding } from "../flow/findings/policy.ts"
 import { judgeForFlow, toUnchecked } from "../checks/failover/readiness.ts"
 import { findIrreversible } from "../checks/failover/reversibility.ts"
 import { findIrreversibleClusters } from "./session/preview/checkFailback.ts"
-import { summarizeUnplanned } from "../checks/failover/unplanned.ts"
+import { omitIfFailoverDisabled } from "../checks/failover/unplanned.ts"
 import { readReadiness } from "./session/readiness.ts"
 import type { FailoverSnapshot } from "../checks/failover/snapshot.ts"
 import type { FlowReader } from "../checks/failover/reader.ts"
@@ -20,8 +18,7 @@ const noteIfNotStarted = (
   { flow, records }: FailoverSnapshot,
   findings: ReadonlyArray<JudgedFinding>
 ): ReadonlyArray<JudgedFinding> => {
-  const seemsReady = findings.every(({ code, outcome }) => outcome !== "stops" && CATALOG[code].readiness === undefined)
-  if (records.size > 0 || !seemsReady) return findings
+  if (records.size > 0 || findings.some(({ outcome }) => outcome === "stops")) return findings
   const message = `the flow has stored nothing on "${flow.target}" yet, and promote needs a flow that has run`
   return [...findings, ...judgeForFlow(flow, [makeFinding("flow-not-started", aboutFlow(flow.name), message)])]
 }
@@ -29,10 +26,10 @@ const noteIfNotStarted = (
 const readWithReversibility = Effect.fnUntraced(function*(reader: FlowReader) {
   const { findings, snapshot } = yield* readReadiness(reader)
   const { clusters, flow } = reader
-  if (isFailoverDisabled(flow)) return summarizeUnplanned(snapshot, findings)
+  if (!flow.isFailoverEnabled) return omitIfFailoverDisabled(flow, findings)
   const ofClusters = yield* findIrreversibleClusters(flow, yield* requireKnown(clusters))
   const ofFailback = judgeForFlow(flow, [...findIrreversible(flow), ...ofClusters])
-  return noteIfNotStarted(snapshot, summarizeUnplanned(snapshot, [...findings, ...ofFailback]))
+  return noteIfNotStarted(snapshot, [...findings, ...ofFailback])
 })
 
 /** Without a failover, there is no command for a finding to stop. */
@@ -50,8 +47,8 @@ export const readFindings = (
     Effect.scoped,
     Effect.catch((error) =>
       Effect.succeed(judgeForFlow(flow, [
-        toUnchecked(flow, isFailoverDisabled(flow) ? "the copies" : "whether the flow can fail over", error)
+        toUnchecked(flow, flow.isFailoverEnabled ? "whether the flow can fail over" : "the copies", error)
       ]))
     ),
-    Effect.map((findings) => isFailoverDisabled(flow) ? findings.map(toReported) : findings)
+    Effect.map((findings) => flow.isFailoverEnabled ? findings : findings.map(toReported))
   )

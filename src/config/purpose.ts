@@ -9,8 +9,11 @@ export const resolveFailoverEnabled = ({ control, offsets, replicationPolicy }: 
     (offsets.syncGroups || offsets.checkpoints || control.syncAcls || control.isStandbyReadOnly ||
       replicationPolicy === "identity")
 
-/** The file rules a failover out. If that is only inferred, `promote` still accepts the flow, so its screens must cover one. */
-export const isFailoverDisabled = ({ control }: Pick<ResolvedFlow, "control">): boolean =>
+/**
+ * The file has `failover.enabled: false`. Screens and checks go by `isFailoverEnabled` alone. This is for what would do harm if it
+ * were merely inferred: refusing `promote`, checking less often, and taking a cluster's outage for ordinary.
+ */
+export const isFailoverRuledOut = ({ control }: Pick<ResolvedFlow, "control">): boolean =>
   control.writtenFailoverEnabled === false
 
 /**
@@ -19,7 +22,7 @@ export const isFailoverDisabled = ({ control }: Pick<ResolvedFlow, "control">): 
  * clusters are sites, whose outage is ordinary. Disabled flows count, so that a site's maintenance changes no role.
  */
 export const findCentres = (flows: ReadonlyArray<ResolvedFlow>): ReadonlySet<string> => {
-  const collecting = flows.filter(isFailoverDisabled)
+  const collecting = flows.filter(isFailoverRuledOut)
   const links = new Map<string, Set<string>>()
   for (const { source, target } of collecting) {
     links.set(source, (links.get(source) ?? new Set<string>()).add(target))

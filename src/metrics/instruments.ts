@@ -160,7 +160,7 @@ export const INSTRUMENTS = {
     ["group"]
   ),
   onceover_failover_ready: gauge(
-    "1 if the flow is ready to fail over, 0 otherwise. The failover check does not compare the clusters' records. Every process reports the leader's result. The metric is absent until the first check after a start or a command, and for up to a minute after an outage of the source. A flow with failover.enabled: false never has it."
+    "1 if the flow is ready to fail over, 0 otherwise. The failover check does not compare the clusters' records. Every process reports the leader's result. The metric is absent until the first check after a start or a command, and for up to a minute after an outage of the source. A flow that prepares no failover never has it."
   ),
   onceover_failover_findings: gauge(
     "Number of findings in the last failover check, by code and severity. /status gives their messages and remedies.",
@@ -189,7 +189,7 @@ export const INSTRUMENTS = {
     ["cluster"]
   ),
   onceover_cluster_is_site: gauge(
-    "1 if the cluster is a site, whose outage is ordinary, and 0 if it is the centre. Only a flow with failover.enabled: false has this metric.",
+    "1 if the cluster is a site, whose outage is ordinary, and 0 if it is the centre. Only a flow that prepares no failover has this metric.",
     ["cluster"]
   ),
   onceover_flow_info: gauge("Always 1. The labels are the aliases of the flow's clusters.", ["source", "target"]),

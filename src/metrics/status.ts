@@ -147,7 +147,7 @@ export class FlowStatus extends Schema.Class<FlowStatus>("FlowStatus")({
   reason: Schema.NullOr(Schema.String),
   /** The flow is blocked only in other processes, so this one is ready. */
   isBlockedElsewhere: Schema.optionalKey(Schema.Boolean),
-  /** The file has `failover.enabled: false`. `failover` then has only the findings about the copies and the service. */
+  /** `failover.enabled` is false, as written or inferred. `failover` then has only the findings about the copies and the service. */
   isFailoverDisabled: Schema.optionalKey(Schema.Boolean),
   /** The alias of such a flow's site, if one of its clusters is a site and the other a centre. */
   site: Schema.optionalKey(Schema.String),

@@ -9,7 +9,6 @@
  * The task only reads. It joins no group, so a command such as `promote` does not wait for this process.
  */
 import { Clock, Effect } from "effect"
-import { isFailoverDisabled } from "../config/purpose.ts"
 import { listDirections } from "../config/reverseFlow.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
 import { poll } from "../kafka/wire/poll.ts"
@@ -103,7 +102,7 @@ export const showLastKnownState = Effect.fnUntraced(
     const publish = (status: FailoverStatus | null): void => {
       published = status
       state.setFailover(status)
-      metrics.failover(status, isFailoverDisabled(flow))
+      metrics.failover(status, !flow.isFailoverEnabled)
     }
     const updateTopicStates = (): void => {
       const { stateOf } = readCommands(records)

@@ -1,11 +1,10 @@
 /** Connects the periodic failover check to the flow's connections and offset map, and its result to /status, the metrics and the log. */
 import { Clock, Effect } from "effect"
 import { adviseReload } from "../config/noFile.ts"
-import { isFailoverDisabled } from "../config/purpose.ts"
 import { locateClients } from "../checks/failover/locations.ts"
 import type { FlowReader } from "../checks/failover/reader.ts"
 import { judgeForFlow, makeReadinessCheck } from "../checks/failover/readiness.ts"
-import { summarizeUnplanned } from "../checks/failover/unplanned.ts"
+import { omitIfFailoverDisabled } from "../checks/failover/unplanned.ts"
 import type { FlowClusters } from "../flow/connect.ts"
 import { aboutFlow, type Finding, makeFinding } from "../flow/findings/finding.ts"
 import { toKnown } from "../flow/findings/observed.ts"
@@ -66,7 +65,7 @@ const makeCheck = Effect.gen(function*() {
   return Effect.ignore(correctInternalTopics(clusters.targetAdmin, flow, log)).pipe(
     Effect.andThen(makeReadinessCheck(reader, translator, toDoneLookup((yield* Ledger).ledger))),
     Effect.map(({ findings, snapshot }) => ({
-      findings: [...snapshot.pending.length === 0 ? [] : findIncomplete(), ...summarizeUnplanned(snapshot, findings)],
+      findings: [...snapshot.pending.length === 0 ? [] : findIncomplete(), ...omitIfFailoverDisabled(flow, findings)],
       locations: locateClients(snapshot)
     })),
     Effect.zipWith(
@@ -78,7 +77,7 @@ const makeCheck = Effect.gen(function*() {
     // The check only reports, so not even a bug in it may stop the mirror.
     Effect.catchDefect((defect) => Effect.fail(new Unavailable({ what: String(defect) }))),
     Effect.catch(({ message }) => {
-      const check = isFailoverDisabled(flow) ? "the check of the copies" : "the failover check"
+      const check = flow.isFailoverEnabled ? "the failover check" : "the check of the copies"
       const failure = makeFinding("step-failed", aboutFlow(flow.name), `${check} failed: ${message}`)
       // Without a failover to prepare, a failed check stops nothing.
       const severity = flow.isFailoverEnabled ? failure.severity : "risk"
@@ -131,7 +130,7 @@ export const watchReadiness = Effect.gen(function*() {
     hasOutage: (wallMs) => state.listStale(wallMs).length + source.problems().length + target.problems().length > 0,
     publish: (status) => {
       state.setFailover(status)
-      metrics.failover(status, isFailoverDisabled(flow))
+      metrics.failover(status, !flow.isFailoverEnabled)
     }
   })
 })

@@ -1,6 +1,6 @@
 /** Describes the target topics that a flow does not own (flow/state/ownership.ts). No remedy deletes one that has more than copies. Pure. */
 import { offsetModeOf } from "../config/offsetMode.ts"
-import { isFailoverDisabled } from "../config/purpose.ts"
+import { isFailoverRuledOut } from "../config/purpose.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
 import { makeAdminCommand, makeGroupCommand, toClusterAddress } from "../flow/findings/adminCommand.ts"
 import { makeCommand } from "../flow/findings/commandText.ts"
@@ -36,7 +36,7 @@ const describeUse = (flow: ResolvedFlow, same: SameUse): string => {
   const targets = `${listTopics(same.map((one) => one.target))} on "${target}"`
   const pairs = listTopics(same.map((one) => `${one.topic.source} into ${one.target}`))
   const duplicated = `and group ${groupId} has no offsets for that, so the records would be duplicated`
-  const ifFailover = (text: string): string => isFailoverDisabled(flow) ? "" : text
+  const ifFailover = (text: string): string => isFailoverRuledOut(flow) ? "" : text
   switch (use) {
     case "copies":
       if (hasMovedKeys === true) {
@@ -121,7 +121,7 @@ const adviseOnUse = (config: ResolvedConfig, flow: ResolvedFlow, same: SameUse):
         return [...adviseNewCopy(config, flow, same), accept]
       }
       return by === undefined
-        ? [...isFailoverDisabled(flow) ? [] : [stayStopped], { text: EARLIER_MIRROR }, acceptDuplicates]
+        ? [...isFailoverRuledOut(flow) ? [] : [stayStopped], { text: EARLIER_MIRROR }, acceptDuplicates]
         : [
           { text: `To continue where that flow stopped, ${restore}` },
           { text: "To run both flows, give each topic to only one of them" },

@@ -1,6 +1,6 @@
 /** The steps that start a flow over after one of its clusters was replaced. They stop no other flow of the service. Pure. */
 import { adviseReload } from "../config/noFile.ts"
-import { isFailoverDisabled } from "../config/purpose.ts"
+import { isFailoverRuledOut } from "../config/purpose.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
 import { makeCommand } from "../flow/findings/commandText.ts"
 import type { Remedy } from "../flow/findings/finding.ts"
@@ -23,7 +23,7 @@ const adviseOnFreshStart = (config: ResolvedConfig, flow: ResolvedFlow, goal: st
 }
 
 export const adviseOnNewSource = (config: ResolvedConfig, flow: ResolvedFlow): ReadonlyArray<Remedy> => {
-  const goal = isFailoverDisabled(flow)
+  const goal = isFailoverRuledOut(flow)
     ? `If "${flow.source}" was reinstalled, then to append its new records to the old copies`
     : "To append the new cluster's records instead, and never to fail over from the earlier one"
   return adviseOnFreshStart(config, flow, goal, " with on.target.in.use: continue")

@@ -3,7 +3,7 @@
  * replacement. Either way, its topics and groups must not change the target, which may have the only copy.
  */
 import { Effect } from "effect"
-import { isFailoverDisabled } from "../config/purpose.ts"
+import { isFailoverRuledOut } from "../config/purpose.ts"
 import { makeAdminCommand, toClusterAddress } from "../flow/findings/adminCommand.ts"
 import { hasSelection } from "../flow/state/directions.ts"
 import { makeCommand } from "../flow/findings/commandText.ts"
@@ -69,7 +69,7 @@ const reportOtherCluster = ({ clusters, config, flow }: BoundFlow, records: Cont
   return makeFinding("source-cluster-changed", aboutFlow(flow.name), message, {
     remedies: [
       { text: `If the address is wrong, correct the bootstrap.servers of "${source}"` },
-      ...isFailoverDisabled(flow) ? [] : [failOver],
+      ...isFailoverRuledOut(flow) ? [] : [failOver],
       ...adviseOnNewSource(config, flow)
     ]
   })

@@ -14,13 +14,6 @@ export const WATCH_FINDINGS = {
     about:
       "A mirrored topic has records on the standby that the flow did not write. A producer has moved too early, was left behind, or ran in a test. The primary's consumers never see them. Stop that producer. If you need its records, produce them to the primary. Then run `resume --pass-over`, which accepts those records. They stay on the standby, so a group that lags or starts from the beginning still reads them after a failover. In a compacted topic they have also replaced the values of their keys, which `copy-changed` then reports. When `promote` compares the clusters, it reports the same records under the code `differences`."
   },
-  "failover-unplanned": {
-    ...STATE,
-    severity: "note",
-    readiness: "not planned",
-    about:
-      "The flow only collects records, as its settings show. `check` and the service therefore leave out the warnings about moving applications. `plan` reports them. To rule a failover out, set `failover.enabled: false`."
-  },
   "flow-not-started": {
     ...STATE,
     severity: "note",

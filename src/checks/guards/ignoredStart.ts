@@ -4,7 +4,7 @@
  */
 import { Effect } from "effect"
 import { startOf } from "../../config/flowStart.ts"
-import { isFailoverDisabled } from "../../config/purpose.ts"
+import { isFailoverRuledOut } from "../../config/purpose.ts"
 import { aboutFlow, makeFinding } from "../../flow/findings/finding.ts"
 import { fetchStartedOffsets } from "../../kafka/admin/groupOffsets.ts"
 import { listAllGroups } from "../../kafka/admin/groups.ts"
@@ -35,7 +35,7 @@ export const ignoredStart: Guard = {
     const message = `group ${flow.groupId} is new, but auto.offset.reset and topic.start do not apply to ${
       listTopics(begun.map((topic) => topic.source))
     }: flow ${flow.name} has stored an earlier start, and skips no record after it`
-    const text = isFailoverDisabled(flow) ? SKIP_BACKLOG : SKIP_BACKLOG + AT_PROMOTE
+    const text = isFailoverRuledOut(flow) ? SKIP_BACKLOG : SKIP_BACKLOG + AT_PROMOTE
     return { findings: [makeFinding("start-ignored", aboutFlow(flow.name), message, { remedies: [{ text }] })] }
   })
 }

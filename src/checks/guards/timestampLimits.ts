@@ -3,7 +3,7 @@
  * end that. Since Kafka 4.0 a topic rejects, by default, timestamps more than an hour in the future.
  */
 import { Effect } from "effect"
-import { isFailoverDisabled } from "../../config/purpose.ts"
+import { isFailoverRuledOut } from "../../config/purpose.ts"
 import { type ConfigValues, type TopicConfigResult, valuesOf } from "../../kafka/admin/describeConfigs.ts"
 import { ADVISORY, type Guard } from "./guard.ts"
 import { predictTargetConfigs } from "../../topics/predictConfigs.ts"
@@ -82,7 +82,7 @@ const findBothAppending = (
   // `reverse` sets the config itself.
   if (names.length === 0 || flow.opensTopics !== undefined) return []
   const address = toClusterAddress(config, flow.target)
-  const goal = `To keep the timestamps${isFailoverDisabled(flow) ? "" : ` until promote sets ${APPEND_TIME} again`}`
+  const goal = `To keep the timestamps${isFailoverRuledOut(flow) ? "" : ` until promote sets ${APPEND_TIME} again`}`
   const steps = [...new Set(names)].map((name, n) => ({
     text: n === 0 ? goal : NEXT_STEP,
     command: makeTopicConfigCommand(address, name, TIMESTAMP_TYPE, CREATE_TIME)

@@ -15,7 +15,6 @@ import { inStep, openStepDetail } from "../progress.ts"
 import { connectForPreview } from "../session/flowSession.ts"
 import { type PreviewOptions, previewStart } from "../session/preview/previewStart.ts"
 import { sourceSettings, targetSettings } from "../../config/clients.ts"
-import { isFailoverDisabled } from "../../config/purpose.ts"
 import { mayMask } from "../../config/transforms.ts"
 import { findFindingIn } from "../../flow/findings/remedy.ts"
 import type { FlowReader } from "../../checks/failover/reader.ts"
@@ -99,7 +98,7 @@ export interface CheckedFlow {
   readonly samples?: ReadonlyArray<SampledRecord>
   /** What `promote` would find. These do not keep the flow from running. Absent unless the flow could be examined. */
   readonly findingDetails?: ReadonlyArray<JudgedFinding>
-  /** The file has `failover.enabled: false`, so `findingDetails` is only about the copies. */
+  /** `failover.enabled` is false, as written or inferred, so `findingDetails` is only about the copies. */
   readonly isFailoverDisabled?: true
 }
 
@@ -221,7 +220,7 @@ export const checkService = Effect.fnUntraced(
         : {}
       setDetail(`${++done} of ${all.length} flows checked`)
       onFlowChecked()
-      return { ...checked, ...failover, ...isFailoverDisabled(flow) && { isFailoverDisabled: true as const } }
+      return { ...checked, ...failover, ...!flow.isFailoverEnabled && { isFailoverDisabled: true as const } }
     })
     const flows = yield* shareClusters(Effect.forEach(all, checkOne, { concurrency: 8 }))
     const ok = flows.some((flow) => flow.enabled) && flows.every((flow) => listStopping(flow.runFindings).length === 0)

@@ -5,7 +5,7 @@
 import { Effect } from "effect"
 import { inStep } from "../progress.ts"
 import { adviseReload } from "../../config/noFile.ts"
-import { isFailoverDisabled } from "../../config/purpose.ts"
+import { isFailoverRuledOut } from "../../config/purpose.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
 import { type CommandError, refuse } from "../../flow/commands/sender.ts"
 import type { JudgedFinding } from "../../flow/findings/policy.ts"
@@ -37,7 +37,7 @@ const findUnpromoted = ({ file, flow, pending }: TopicSnapshot): ReadonlyArray<F
   if (topics.length === 0) return []
   const written = `records that were written to ${listTopics(topics)} since the flow last caught up`
   const message = `${written} will stay on "${flow.source}" only`
-  if (isFailoverDisabled(flow)) {
+  if (isFailoverRuledOut(flow)) {
     const text = `If "${flow.target}" needs them, stop their producers, and let the flow catch up before you retire it`
     return [makeFinding("retired-unmirrored", aboutFlow(flow.name), message, { remedies: [{ text }] })]
   }
@@ -128,7 +128,7 @@ const retire = Effect.fnUntraced(
       return yield* refuse(`a reverse flow is retired with its flow, ${flow.reverses.name}`)
     }
     // The service of many sites keeps running while one of them is retired.
-    if (flow.enabled && isFailoverDisabled(flow) && hasOtherEnabledFlows(config, flow)) {
+    if (flow.enabled && isFailoverRuledOut(flow) && hasOtherEnabledFlows(config, flow)) {
       return yield* refuseEnabled(config, flow, "the flow is enabled")
     }
     // A standby may have the only record of a promotion, so its flow is never retired without it.

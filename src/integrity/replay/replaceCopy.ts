@@ -4,7 +4,7 @@
  * writes, and that is not the only copy of records which the source has lost. The exception is a source topic that was recreated:
  * its owner may have meant to lose them, so that finding offers the deletion, though never as its first remedy.
  */
-import { isFailoverDisabled } from "../../config/purpose.ts"
+import { isFailoverRuledOut } from "../../config/purpose.ts"
 import { Effect } from "effect"
 import { isSameCluster } from "../../config/sameCluster.ts"
 import { adviseReload } from "../../config/noFile.ts"
@@ -103,7 +103,7 @@ const listSteps = (
 ): ReadonlyArray<Remedy> => {
   const options = { flow: flow.name, topic: topic.source }
   const resume = { text: NEXT_STEP, command: makeCommand("resume", path, options) }
-  const condition = `While "${flow.source}" is up${isFailoverDisabled(flow) ? "" : " and the topic is not promoted"}`
+  const condition = `While "${flow.source}" is up${isFailoverRuledOut(flow) ? "" : " and the topic is not promoted"}`
   const loss = irreplaceable.length === 0
     ? `It gets back only what "${flow.source}" has`
     : `That loses any ${irreplaceable.join(", and any ")}, so first save those that you need`

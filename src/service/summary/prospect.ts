@@ -62,17 +62,15 @@ const judgePlanned = (facts: SummaryFacts): AnswerStatus => {
     const verdict = `NOT ready: ${countBySeverity(stopping)}`
     return { severity: "problem", verdict, details: [checked] }
   }
-  const isPlanned = !hasFinding(flow, "failover-unplanned")
-  const hindrance = isPlanned ? findHindrance(facts) : null
+  const hindrance = findHindrance(facts)
   if (hindrance !== null) return { severity: "problem", verdict: `NOT ready: ${hindrance}`, details: [checked] }
-  if (isPlanned && facts.problems.some(({ owner }) => owner.name === UNKNOWN_OTHERS.name)) {
+  if (facts.problems.some(({ owner }) => owner.name === UNKNOWN_OTHERS.name)) {
     const details = ["A partition may be blocked in another process.", checked]
     return { severity: "unknown", verdict: "unknown in this process", details }
   }
-  const verdict = isPlanned ? "ready" : "not planned"
   return {
-    severity: open.some(needsAttention) ? "warning" : isPlanned ? "ok" : "unknown",
-    verdict: open.length > 0 ? `${verdict}, with ${countBySeverity(open)}` : verdict,
+    severity: open.some(needsAttention) ? "warning" : "ok",
+    verdict: open.length > 0 ? `ready, with ${countBySeverity(open)}` : "ready",
     details: [checked]
   }
 }

@@ -28,7 +28,7 @@ import { FAILOVER_CHECK } from "../../flow/status/flowState.ts"
 import { type Cause, groupByCause } from "./causes.ts"
 import { attributeToDenials } from "./deniedTopics.ts"
 import { restateCause } from "./expectedCauses.ts"
-import { hasFinding, isDormant, isFlowPromoted, isFrom, isIdle, type ReportedFlow, type SummaryFacts } from "./facts.ts"
+import { isDormant, isFlowPromoted, isFrom, isIdle, type ReportedFlow, type SummaryFacts } from "./facts.ts"
 import { describeLoss } from "./loss.ts"
 import { explainByOutages } from "./outages.ts"
 import { describeProspect } from "./prospect.ts"
@@ -68,9 +68,7 @@ const adviseWithoutCause = (facts: SummaryFacts): ReadonlyArray<Remedy> => {
   if (flow.failover === null || (flow.failover === undefined && flow.topics.length === 0 && !isIdle(flow))) {
     return [{ text: "The flow has not checked yet whether it could fail over. Check its status again in a minute" }]
   }
-  if (!flow.failover || isIdle(flow) || hasFinding(flow, "failover-unplanned")) {
-    return [{ text: "Nothing needs to be done" }]
-  }
+  if (!flow.failover || isIdle(flow)) return [{ text: "Nothing needs to be done" }]
   // A dry run of `promote` would fail, because the clients are running.
   return [{ text: "Nothing needs to be done. To see what a failover would move", command: makeCommand("plan") }]
 }

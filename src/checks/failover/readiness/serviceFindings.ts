@@ -1,6 +1,5 @@
 /** The findings that follow from the age of what a process knows. They need no request, so a silent cluster cannot delay them. Pure. */
 import { CATALOG, stallsTopic } from "../../../catalog/catalog.ts"
-import { isFailoverDisabled } from "../../../config/purpose.ts"
 import { whyIrreversible } from "../../../config/reverseFlow.ts"
 import type { ResolvedFlow } from "../../../config/types.ts"
 import { formatTime, listFirst } from "../../../util/text.ts"
@@ -321,9 +320,9 @@ export const hasFirstResults = (state: FlowState, stalls: ReadonlyArray<Finding>
 
 /** The message names the cluster. After `reverse`, the idle direction reports this while the other one can fail over. */
 export const reportUnusableControlTopic = (flow: ResolvedFlow, reason: string): Finding => {
-  const effect = isFailoverDisabled(flow)
-    ? `the flow's control topic on "${flow.target}" is unusable`
-    : `"${flow.target}" cannot take over as the primary while the flow's control topic there is unusable`
+  const effect = flow.isFailoverEnabled
+    ? `"${flow.target}" cannot take over as the primary while the flow's control topic there is unusable`
+    : `the flow's control topic on "${flow.target}" is unusable`
   const cause = { cluster: "target", task: CONTROL_TOPIC.name }
   return makeFinding("control-topic-unusable", aboutFlow(flow.name), `${effect}: ${reason}`, { cause })
 }
