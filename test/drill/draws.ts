@@ -311,13 +311,13 @@ const THEMED_DRAWS: Readonly<Record<string, Draw>> = {
     "retention",
     ...STATE_COMMANDS
   ]),
-  promoteWait: afterStoppingClients(scoped("promote --wait 30s", [0.08, "--dry-run"]), 0.5),
+  promoteWait: afterStoppingClients(scoped("promote --wait 90s", [0.08, "--dry-run"]), 0.5),
   /** The clients go on for a while, and then stop. */
   promoteLive: (dice) => {
     const clients = ["produce", "wait", "consume", "produce"].flatMap((kind) => drawSteps(dice, kind))
     return {
       do: "onceover",
-      line: "promote --wait 60s",
+      line: "promote --wait 90s",
       ...drawScope(dice, 0.35),
       topic: drawTopic(dice),
       meanwhile: { at: dice.int(20, 200), steps: [...clients, { do: "stopClients" }] }
