@@ -2,7 +2,7 @@
 import { Clock, Effect } from "effect"
 import { isInScope } from "../../checks/failover/scope.ts"
 import type { TopicSnapshot } from "../../checks/failover/snapshot.ts"
-import { CATALOG, findDefinition, FINDING_CODES } from "../../catalog/catalog.ts"
+import { CATALOG, findDefinition, isKnownCode } from "../../catalog/catalog.ts"
 import { type Finding, makeFinding, type Remedy } from "../../flow/findings/finding.ts"
 import {
   dateFinding,
@@ -28,7 +28,7 @@ const selectRemedies = (remedies: ReadonlyArray<Remedy>): ReadonlyArray<Remedy> 
 
 /** A code of a later release is reported as something that this one cannot check. */
 const toFinding = ({ cause, code, message, records, remedies, subject }: VerdictFinding): Finding =>
-  makeFinding(FINDING_CODES.find((known) => known === code) ?? "not-checked", subject, message, {
+  makeFinding(isKnownCode(code) ? code : "not-checked", subject, message, {
     ...cause && { cause },
     records,
     remedies: selectRemedies(remedies)
@@ -46,7 +46,9 @@ const warnOfPending = (finding: VerdictFinding): VerdictFinding => ({
 
 const listKnown = ({ flow, scope }: TopicSnapshot, verdict: ReadinessVerdict) => {
   const topicsOf = new Map(verdict.locations.groups.map(({ group, topics }) => [group, topics]))
-  const isConcerned = ({ code, subject: { kind, name } }: VerdictFinding): boolean => {
+  const isConcerned = ({ code, severity, subject: { kind, name } }: VerdictFinding): boolean => {
+    // Another release's note needs no action, and not-checked would turn it into a risk.
+    if (severity === "note" && !isKnownCode(code)) return false
     // The command reports this itself.
     if (code === "groups-not-synced" && !(flow.offsets.map && flow.offsets.syncGroups)) return false
     const topics = kind === "topic" ? [name] : kind === "group" ? topicsOf.get(name) : undefined

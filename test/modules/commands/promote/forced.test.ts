@@ -1,6 +1,8 @@
 /** Without the source, `promote --force` still reports what the flow knew. */
 import { assert, describe, it } from "vitest"
 import { Effect } from "effect"
+import { controlTopicName } from "../../../../src/flow/control/controlLog.ts"
+import { LeaderHeartbeatRecord, VerdictRecord } from "../../../kit/controlRecords.ts"
 import { listCodes, makeRecoveryWorld } from "../recoveryWorld.ts"
 import { inVirtualTime } from "../../../kit/virtualTime.ts"
 
@@ -36,6 +38,30 @@ describe("promote --force", () => {
       yield* east.consumeThrough("slow", "orders", "c")
       yield* catchUp
       assert.notInclude(listCodes(yield* run("promote --force")), "group-ahead")
+    })))
+
+  it("reports another release's unknown risk as not checked, and leaves out its unknown note", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const { catchUp, config, run, west } = yield* makeRecoveryWorld()
+      yield* catchUp
+      const { name } = config().flows[0]
+      const subject = { kind: "flow", name } as const
+      const shared = { subject, records: null, remedies: [], outcome: "reported", allow: null } as const
+      const stored = [
+        LeaderHeartbeatRecord.make([], { atMs: 0, isCurrent: true, checkedAtMs: null, groupsSyncedAtMs: null }),
+        VerdictRecord.make(
+          [],
+          [
+            // Release 0.12.0 stores this note for a flow that prepares no failover.
+            { ...shared, code: "failover-unplanned", severity: "note", message: "an old note" },
+            { ...shared, code: "of-a-later-release", severity: "risk", message: "a new risk" }
+          ]
+        )
+      ]
+      for (const [key, value] of stored) west.append(controlTopicName(name), 0, [{ key, value }])
+      const { findings } = yield* run("promote --force --dry-run")
+      const recalled = findings.filter(({ message }) => /an old note|a new risk/.test(message))
+      assert.deepStrictEqual(recalled.map(({ code, message }) => [code, message]), [["not-checked", "a new risk"]])
     })))
 
   it("counts the records of a failback in a partition's last timestamp", () =>
