@@ -50,7 +50,7 @@ groups:
         expr: |
           label_replace(onceover:idle:last == 1, "pair", "$1", "flow", "(.+?)([.]reverse)?")
             and on (pair) label_replace(onceover:idle:last == 0, "pair", "$1", "flow", "(.+?)([.]reverse)?")
-      # Exists for the flows with failover.enabled: false, which have their own alerts for an outage. 1 for a site, 0 for the centre.
+      # Exists for the flows that prepare no failover, which have their own alerts for an outage. 1 for a site, 0 for any other cluster.
       - record: onceover:site
         expr: |
           min by (job, flow, cluster) (
@@ -87,7 +87,7 @@ groups:
             unless on (job, cluster) ALERTS{alertname=~"OnceoverSourceDown|OnceoverTargetDown"}
         labels: { severity: critical }
         annotations:
-          summary: The cluster {{ $labels.cluster }} is down, and nothing is mirrored between it and its sites.
+          summary: The cluster {{ $labels.cluster }} is down, and nothing is mirrored from it or to it.
           description: Restore it. The flows continue by themselves when it returns, and this alert ends 5 minutes later.
           runbook: docs/guides/troubleshooting.md#a-cluster-is-down
 
@@ -263,7 +263,7 @@ groups:
           description: onceover status names the topics or groups, and prints the remedy.
           runbook: docs/guides/troubleshooting.md#alerts
 
-      # A flow with failover.enabled: false has only findings about its copies and its service.
+      # A flow that prepares no failover has only findings about its copies and its service.
       - alert: OnceoverFinding
         expr: |
           max by (flow, code) (onceover_failover_findings{severity=~"problem|risk"}) > 0
