@@ -99,12 +99,15 @@ const MAX_LOGGED_TOPICS = 5
 export const START: ProblemOwner = { name: "start", chooseLevel: NOT_LOGGED }
 /** The topics which a reversed flow has adopted, and those which it has not. */
 const ADOPTION: ProblemOwner = { name: "new topics", isTask: true }
-/** Selected topics that cannot be mirrored, as one reason of the flow. `UNMIRRORED` logs them. */
+/** Selected topics that cannot be mirrored, as one reason of the flow. The next two owners log each topic. */
 export const BLOCKED_TOPICS: ProblemOwner = { name: "topics", chooseLevel: NOT_LOGGED }
+/** The unmirrored topics whose reason has its own code. The summary lists them under the finding of `BLOCKED_TOPICS`. */
 const UNMIRRORED: ProblemOwner = {
   name: "unmirrored topics",
   describeEnd: (subjects) => `${subjects}: the reason not to mirror has ended`
 }
+/** The other unmirrored topics. They are only logged. */
+const LEFT_OUT: ProblemOwner = { ...UNMIRRORED, name: "left-out topics", isHidden: true }
 
 /** A refresh that has failed. */
 export const TOPIC_REFRESH: ProblemOwner = { name: "refresh" }
@@ -410,22 +413,13 @@ export class FlowTopics {
     for (const { reason, topic } of found.recreated) problems.announce("a topic was recreated", "warn", topic, reason)
     const toFinding = ({ code = "topic-left-out", reason, topic }: TopicProblem) =>
       makeFinding(code, aboutTopic(topic), `topic ${topic} is not mirrored: ${reason}`)
-    const { coded = [], others = [] } = Object.groupBy(
-      found.problems,
-      ({ code }) => code === undefined ? "others" : "coded"
-    )
-    problems.report(
-      { ...UNMIRRORED, name: "left-out topics", isHidden: true },
-      [...others, ...found.leftOut].map(toFinding)
-    )
-    problems.report(
-      UNMIRRORED,
-      [
-        ...found.paused.map(({ reason, topic }) => makeFinding("source-recreated", aboutTopic(topic), reason)),
-        ...coded.map(toFinding)
-        // The summary lists them under the finding that blocks the flow.
-      ].map((finding) => ({ ...finding, id: finding.message, cause: { task: BLOCKED_TOPICS.name } }))
-    )
+    const uncoded = found.problems.filter(({ code }) => code === undefined)
+    problems.report(LEFT_OUT, [...uncoded, ...found.leftOut].map(toFinding))
+    const coded = [
+      ...found.paused.map(({ reason, topic }) => makeFinding("source-recreated", aboutTopic(topic), reason)),
+      ...found.problems.filter(({ code }) => code !== undefined).map(toFinding)
+    ]
+    problems.report(UNMIRRORED, coded.map((one) => ({ ...one, id: one.message, cause: { task: BLOCKED_TOPICS.name } })))
     this.#reportAdded(found.topics.filter((topic) => !before.has(topic.source)))
     for (const topic of found.topics) {
       const previous = before.get(topic.source)

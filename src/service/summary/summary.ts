@@ -37,7 +37,7 @@ import { listSymptoms, listWarnings } from "./symptoms.ts"
 export const summarizeFlow = (facts: SummaryFacts): SummaryStatus => {
   const { outages, unexplained } = explainByOutages(facts, attributeToDenials(listSymptoms(facts)))
   const causes = [...outages, ...groupByCause(facts, unexplained)]
-    // The opposite direction reports the same outage, and only there does it stop anything.
+    // After `reverse`, the direction without topics leaves an outage to the one that has them.
     .filter(({ end }) => end === undefined || !isDormant(facts))
     .map((cause) => restateCause(facts, cause))
     .sort(compareSeverity)
@@ -60,6 +60,7 @@ const toCauseStatus = ({ end: _end, evidence, ...cause }: Cause, n: number): Cau
   evidence: n === 0 && evidence !== null ? { ...evidence, remedyLines: [] } : evidence
 })
 
+/** The next step for a flow in which nothing needs attention. */
 const adviseWithoutCause = (facts: SummaryFacts): ReadonlyArray<Remedy> => {
   const { flow, makeCommand } = facts
   if (isFlowPromoted(flow)) return [{ text: "To see what is left to do", command: makeCommand("plan") }]
