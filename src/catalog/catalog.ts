@@ -57,3 +57,7 @@ export const endsWithRefresh = ({ code }: { readonly code: FindingCode }): boole
 
 export const isRemeasured = ({ code }: { readonly code: string }): boolean =>
   findDefinition(code)?.isRemeasured === true
+
+export const hidesTopic = (
+  { code, subject }: { readonly code: string; readonly subject: { readonly kind: string } }
+): boolean => findDefinition(code)?.hidesSubject === true && subject.kind === "topic"

@@ -19,7 +19,7 @@ import { type FlowPeers, hasPeers, UNKNOWN_PEERS } from "./peers.ts"
 import { RecentRate } from "./recentRate.ts"
 import { TaskAges } from "./taskAges.ts"
 import { ThreadLoad } from "../../util/threadLoad.ts"
-import { findDefinition, type FindingCode, isAboutService } from "../../catalog/catalog.ts"
+import { hidesTopic, findDefinition, type FindingCode, isAboutService } from "../../catalog/catalog.ts"
 import { ProblemStore } from "./problemStore.ts"
 
 export type FlowStateName = "starting" | "running" | "blocked" | "retrying" | "failed" | "stopping" | "stopped"
@@ -275,7 +275,7 @@ export class FlowState {
 
   /** The seconds of records that an outage of the source would lose. Null if unknown, or if every topic is promoted. */
   secondsAtRisk(wallMs: number): number | null {
-    if (this.failover?.findings.some(({ code }) => code === "source-topic-hidden") === true) return null
+    if (this.failover?.findings.some(hidesTopic) === true) return null
     let most: number | null = null
     for (const at of this.partitions.values()) {
       if (this.topicStates.get(at.topic) === "promoted") continue

@@ -1,4 +1,5 @@
 /** Says whether a failover would work now. Pure. */
+import { hidesTopic } from "../../catalog/catalog.ts"
 import { countBySeverity } from "../../flow/findings/policy.ts"
 import type { AnswerStatus } from "../../metrics/summaryStatus.ts"
 import { formatSpan, listFirst } from "../../util/text.ts"
@@ -81,7 +82,7 @@ export const describeProspect = (facts: SummaryFacts, open: ReadonlyArray<OpenFi
   if (flow.isFailoverDisabled === true) return { severity: "unknown", verdict: "not planned", details: [] }
   if (mirrorsNoTopic(facts)) return { severity: "problem", verdict: "NOT ready: no topic is mirrored", details: [] }
   // A process that has started since the source hid all of the flow's topics has none.
-  if (isIdle(flow) && !hasFinding(flow, "source-topic-hidden")) {
+  if (isIdle(flow) && flow.failover?.findings.some(hidesTopic) !== true) {
     return { severity: "unknown", verdict: "there is nothing to fail over", details: [] }
   }
   if (isIsolated(facts) || (isReachedElsewhere && isCutOff(facts, "target"))) {
