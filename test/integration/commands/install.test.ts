@@ -5,13 +5,15 @@ import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, r
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { promisify } from "node:util"
-import { afterAll, beforeAll } from "vitest"
+import { afterAll, beforeAll, onTestFinished } from "vitest"
+import { encodePrefix } from "../../../src/mirror/transforms/fields/wireFormat.ts"
 import { createTopic } from "../../kit/admin.ts"
 import { readTopics } from "../../kit/auditor.ts"
 import { compare, describeComparison } from "../../kit/compare.ts"
 import { load, makeRecords } from "../../kit/loader.ts"
 import { type Config, mirrorConfig, runOnceover } from "../../kit/onceover.ts"
 import { projectRoot } from "../../kit/paths.ts"
+import { startRegistry } from "../../kit/registry.ts"
 import { sharedClusters, unique } from "../../kit/shared.ts"
 
 const INSTALL_TIMEOUT_MS = 600_000
@@ -63,6 +65,26 @@ const libraryExample = (): string => {
   return example.replaceAll(/^ \* ?/gm, "")
 }
 
+/** In each format, a user with the id 7 and an address, and the same user without the address. */
+const USERS = [
+  {
+    schemaType: "AVRO",
+    schema: JSON.stringify({
+      type: "record",
+      name: "User",
+      fields: [{ name: "id", type: "int" }, { name: "email", type: "string" }]
+    }),
+    value: "\x0e\x1eada@example.com",
+    masked: "\x0e\x00"
+  },
+  {
+    schemaType: "PROTOBUF",
+    schema: `syntax = "proto3"; message User { int32 id = 1; string email = 2; }`,
+    value: "\x00\x08\x07\x12\x0fada@example.com",
+    masked: "\x00\x08\x07"
+  }
+] as const
+
 describe.each([["tarball", packTarball], ["git", commitWorkingTree]])(
   "a %s install without a compiler",
   (name, pack) => {
@@ -104,6 +126,36 @@ describe.each([["tarball", packTarball], ["git", commitWorkingTree]])(
     it("mirrors and verifies", async () => {
       const { config, topic } = await fillTopic({})
       await assertMirrors(topic, config)
+    })
+
+    it.each(USERS)("masks $schemaType", async ({ masked, schema, schemaType, value }) => {
+      const registry = await startRegistry()
+      onTestFinished(registry.stop)
+      const topic = unique("users")
+      const prefix = encodePrefix(registry.add(`${topic}-value`, { schemaType, schema }).id)
+      await createTopic(source, topic, { partitions: 1 })
+      await load(source, [{ topic, partition: 0, value: Buffer.concat([prefix, Buffer.from(value)]) }])
+      const flow = {
+        topics: [topic],
+        "group.id": unique("group"),
+        transforms: ["mask"],
+        "transforms.mask.type": "Mask",
+        "transforms.mask.keep": "id",
+        "transforms.mask.key": "keep"
+      }
+      const clusters = {
+        east: { "bootstrap.servers": source.bootstrap, "schema.registry.url": registry.url },
+        west: { "bootstrap.servers": target.bootstrap }
+      }
+
+      const { code, output } = await onceover(
+        mirrorConfig(source, target, flow, { clusters }),
+        "run",
+        "--until-caught-up"
+      )
+      assert.strictEqual(code, 0, output)
+      const copies = await readTopics(target, [`east.${topic}`])
+      assert.deepStrictEqual(copies.map((copy) => copy.value), [Buffer.concat([prefix, Buffer.from(masked)])])
     })
 
     it("has the changelog and the examples, and the schema that init's file refers to", async () => {
