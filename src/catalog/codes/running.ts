@@ -1,4 +1,4 @@
-/** The findings that only the status of a running flow has. No command waits for them, and the failover check stores none. */
+/** The conditions of a running flow, which its status reports. No command waits for them, and the failover check stores none. */
 import type { FindingDefinitions } from "../definition.ts"
 import { RUNNING } from "../kinds.ts"
 

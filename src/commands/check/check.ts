@@ -159,6 +159,7 @@ const describeChanges = (changes: ReadonlyArray<Change>): Pick<CheckedFlow, "cha
 const checkFlow = (
   config: ResolvedConfig,
   flow: ResolvedFlow,
+  clusters: ReadonlyArray<CheckedCluster>,
   options: CheckOptions
 ): Effect.Effect<CheckedFlow & Pick<FlowReader, "isTakenOver">> => {
   const { enabled, groupId, name } = flow
@@ -174,8 +175,13 @@ const checkFlow = (
       [...findClientSettingRisks(config, flow), ...checkDeadLetterContent(flow)]
       : [makeFinding("nothing-to-mirror", aboutFlow(name), "the flow is disabled (enabled: false)")]
   )]
+  const lacksCluster = clusters.some(({ alias, reason }) =>
+    reason !== null && [flow.source, flow.target].includes(alias)
+  )
   const reportFailure = (error: Error) => {
-    const failure = makeFinding("step-failed", aboutFlow(name), error.message, { cause: findCause(error) })
+    const failure = makeFinding(lacksCluster ? "broker-unusable" : "step-failed", aboutFlow(name), error.message, {
+      cause: findCause(error)
+    })
     runFindings.push(...judgeForRun([findFindingIn(error) ?? failure]))
     return Effect.succeed(empty)
   }
@@ -214,7 +220,7 @@ export const checkService = Effect.fnUntraced(
     const setDetail = yield* openStepDetail
     let done = 0
     const checkOne = Effect.fnUntraced(function*(flow: ResolvedFlow) {
-      const { isTakenOver, ...checked } = yield* checkFlow(config, flow, options)
+      const { isTakenOver, ...checked } = yield* checkFlow(config, flow, clusters, options)
       const failover = checksFailover && checked.topics.length > 0
         ? { findingDetails: yield* readFindings(config, flow, isTakenOver) }
         : {}

@@ -50,5 +50,6 @@ describe("onceover check", () => {
       const text = renderCheck(yield* checkService(config))
       assert.match(text, /^east +unreachable +0 +127\.0\.0\.1:1: connection refused/m)
       assert.match(text, /^west +unreachable +0 +127\.0\.0\.1:2: connection refused/m)
+      assert.match(text, /\[broker-unusable\] the source "east" cannot be used/)
     }))
 })
