@@ -20,14 +20,16 @@ export interface RecordPosition {
   readonly offset: number
 }
 
-/** A transform has failed on a record, which the flow can neither skip nor dead-letter. */
+/** A transform has failed on a record, which the flow can neither tolerate nor dead-letter. A `skip` of it restarts the flow. */
 export class StoppedAtRecord extends FlowStopped {
   readonly position: RecordPosition
+  readonly topicId: string
   override readonly cause: Error
 
-  constructor(what: string, position: RecordPosition, cause: Error) {
+  constructor(what: string, { topicId, ...position }: RecordPosition & { readonly topicId: string }, cause: Error) {
     super({ what })
     this.position = position
+    this.topicId = topicId
     this.cause = cause
   }
 }

@@ -248,6 +248,10 @@ export const callAhead = <E>(
   return Effect.asVoid(copyWith(lane, deliveryWithin(delivery, subtract(ranges, mirrored)), calls.start))
 }
 
+const RESTORE_SERVICE = {
+  text: "Restore the service that the transform calls. The flow retries the record, and then continues by itself"
+}
+
 /** Returns why a record waits for another call, and reports it as rejected if only the operator can help. */
 const reportRetry = <E>(
   { options: { events, skips } }: LaneContext<E>,
@@ -259,8 +263,9 @@ const reportRetry = <E>(
     events.rejected(delivery, offset)
     return { reason: `offset ${offset} cannot be mirrored: ${error.message}` }
   }
-  const reason = `transform "${transform}" requested a retry at offset ${offset}: ${error.message}`
-  return { ...suggestSkip(skips, reason, delivery, offset), maxBackoffMs: CALL_BACKOFF.maxBackoffMs }
+  const message = `transform "${transform}" requested a retry at offset ${offset}: ${error.message}`
+  const advised = suggestSkip(skips, { message, remedies: [RESTORE_SERVICE] }, delivery, offset)
+  return { ...advised, maxBackoffMs: CALL_BACKOFF.maxBackoffMs }
 }
 
 /** The item for the records from `offset` on, which the copy has not reached. */

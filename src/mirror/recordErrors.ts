@@ -18,10 +18,10 @@ import type { Delivery } from "./sources/delivery.ts"
 import { RetriesExhausted } from "./transforms/retries.ts"
 import type { MirrorRecord } from "./transforms/transform.ts"
 import type { LaneContext } from "./laneContext.ts"
-import { type BlockReason, FIRST_BACKOFF_MS, type WaitReason } from "./queueItem.ts"
+import { FIRST_BACKOFF_MS, type WaitReason } from "./queueItem.ts"
 import { adviseOnRejection, type Rejection } from "./rejectedRecord.ts"
 import { SHARE_MERGE_RECORDS } from "./shareLimits.ts"
-import { suggestSkip } from "./skips.ts"
+import { CREATE_TOPIC, suggestSkip } from "./skips.ts"
 import { describeFinding } from "../flow/findings/finding.ts"
 import type { FindingCause } from "../metrics/failoverStatus.ts"
 
@@ -37,16 +37,24 @@ const PARTITION_QUIET_MS = FIRST_BACKOFF_MS
 /** A partition's leader learns of a raised limit from the controller. */
 const RAISE_QUIET_MS = 5_000
 
-const STORE_POSITION =
-  ". Change that topic's configs, or set errors.deadletterqueue.content: position to store only the record's position and the error's class"
+const STORE_POSITION = {
+  text:
+    "Change that topic's configs, or set errors.deadletterqueue.content: position to store only the record's position and the error's class"
+}
+const AWAIT_TOPIC = { text: "The flow keeps trying. If the target's error persists, fix its cause" }
 
-const stopFlow = (
-  { reason, remedies = [] }: BlockReason,
-  { partition, topic }: Delivery,
-  offset: number,
-  cause: Error
-): FlowStopped =>
-  new StoppedAtRecord(describeFinding({ message: reason, remedies }), { topic, partition, offset }, cause)
+/** `fix` is what the operator has to do before a reload starts the flow again. */
+const stopFlow = <E>(
+  { options: { reloadAdvice = "restart the flow", skips } }: LaneContext<E>,
+  delivery: Delivery,
+  { cause, fix, message, offset }: { cause: Error; fix: string; message: string; offset: number }
+): FlowStopped => {
+  const kept = { message, remedies: [{ text: `${fix}, and ${reloadAdvice}` }] }
+  const advice = { message, remedies: suggestSkip(skips, kept, delivery, offset).remedies }
+  const { partition, topic, topicId } = delivery
+  const error = new StoppedAtRecord(describeFinding(advice), { topic, topicId, partition, offset }, cause)
+  return Object.assign(error, { advice })
+}
 
 const toTargetCause = (error: ProduceFailure): FindingCause => ({
   cluster: "target",
@@ -120,8 +128,8 @@ const encodeLetters = Effect.fnUntraced(
       }
       why = `the target has no topic ${topic}: ${problem}`
     }
-    const reason = `${yield* explainLetter(lane, delivery, first)}; ${why}`
-    return suggestSkip(skips, reason, delivery, first.record.offset)
+    const message = `${yield* explainLetter(lane, delivery, first)}; ${why}`
+    return suggestSkip(skips, { message, remedies: [CREATE_TOPIC] }, delivery, first.record.offset)
   }
 )
 
@@ -131,7 +139,7 @@ export const divertFailures = Effect.fnUntraced(function*<E>(
   delivery: Delivery,
   failures: ReadonlyArray<CopyFailure>
 ): Effect.fn.Return<Replacement, FlowStopped> {
-  const { deadLetter, errorsTolerance, skips } = lane.options
+  const { deadLetter, errorsTolerance } = lane.options
   if (deadLetter !== null) {
     const { topic: sourceTopic, topicId: sourceTopicId } = delivery
     const atMs = yield* Clock.currentTimeMillis
@@ -143,11 +151,11 @@ export const divertFailures = Effect.fnUntraced(function*<E>(
   const fatal = failures.find(({ error }) => errorsTolerance === "none" || error instanceof RetriesExhausted)
   if (fatal === undefined) return []
   const { error, original: { offset }, transform } = fatal
-  const message = describeFailure(delivery, offset, transform, error)
-  const why = error instanceof RetriesExhausted
-    ? `${message}, and there is no dead-letter topic. Fix the cause and restart the flow`
-    : `${message} (errors.tolerance is none and there is no dead-letter topic)`
-  return yield* stopFlow(suggestSkip(skips, why, delivery, offset), delivery, offset, error)
+  const [why, fix] = error instanceof RetriesExhausted
+    ? [", and there is no dead-letter topic", "Restore the service that the transform calls"]
+    : [" (errors.tolerance is none and there is no dead-letter topic)", "Correct the transform"]
+  const message = describeFailure(delivery, offset, transform, error) + why
+  return yield* stopFlow(lane, delivery, { cause: error, fix, message, offset })
 })
 
 const handleRejectedLetters = Effect.fnUntraced(function*<E>(
@@ -164,16 +172,16 @@ const handleRejectedLetters = Effect.fnUntraced(function*<E>(
   }
   const { offset } = first.record
   const cause = yield* explainLetter(lane, delivery, first)
-  const reason = `${cause}; it could not be written to the dead-letter topic ${error.topic}: ${error.message}`
+  const message = `${cause}; it could not be written to the dead-letter topic ${error.topic}: ${error.message}`
   if (error._tag === "RecordRefused") {
     events.rejected(delivery, offset)
-    return suggestSkip(skips, reason + STORE_POSITION, delivery, offset)
+    return suggestSkip(skips, { message, remedies: [STORE_POSITION] }, delivery, offset)
   }
-  const advised = suggestSkip(skips, reason, delivery, offset)
   if (first.stage === "TRANSFORMATION" && isPermanentRejection(error) && !isMissing(error)) {
-    return yield* stopFlow(advised, delivery, offset, first.error)
+    const fix = `Let the mirror write to ${error.topic}`
+    return yield* stopFlow(lane, delivery, { cause: first.error, fix, message, offset })
   }
-  return { ...advised, quietMs: PARTITION_QUIET_MS }
+  return { ...suggestSkip(skips, { message, remedies: [AWAIT_TOPIC] }, delivery, offset), quietMs: PARTITION_QUIET_MS }
 })
 
 interface RejectedRecord {
@@ -239,8 +247,7 @@ const handleRejectedRecords = Effect.fnUntraced(function*<E>(
     if (raiseLimit !== undefined && (yield* raiseLimit(rejection))) return { reason: message, quietMs: RAISE_QUIET_MS }
     if (onRecordRefused === "block") {
       events.rejected(delivery, first.record.offset)
-      const skip = suggestSkip(skips, message, delivery, first.record.offset)
-      return { reason: message, remedies: [...remedies, ...skip.remedies] }
+      return suggestSkip(skips, { message, remedies }, delivery, first.record.offset)
     }
   }
   const atMs = yield* Clock.currentTimeMillis

@@ -2,7 +2,7 @@
 import type { RangeSet } from "../util/offsetRanges.ts"
 import { type CopiedDelivery, type CopyFailure, type CopyUnit, makeUnitWithoutOutput } from "./copy/copyUnit.ts"
 import { type Delivery, deliveryBelow, deliveryFrom } from "./sources/delivery.ts"
-import type { Remedy } from "../flow/findings/finding.ts"
+import type { Advice, Remedy } from "../flow/findings/finding.ts"
 
 export interface Skips {
   /** The number of skipped records in all partitions. When it changes, the lane retries its failed records at once. */
@@ -13,15 +13,18 @@ export interface Skips {
   readonly advise: (delivery: Delivery, offset: number) => Remedy
 }
 
-/** Why a record cannot be mirrored, with the command that skips it. */
+/** The remedy for a record whose dead-letter topic or routed topic is missing. */
+export const CREATE_TOPIC = { text: "The flow keeps trying. Create that topic, or let the mirror create it" }
+
+/** Why a record cannot be mirrored. A skip cannot be undone, so its command follows the remedies that keep the record. */
 export const suggestSkip = (
   skips: Skips | null | undefined,
-  reason: string,
+  { message, remedies }: Advice,
   delivery: Delivery,
   offset: number
 ): { readonly reason: string; readonly remedies: ReadonlyArray<Remedy> } => ({
-  reason,
-  remedies: skips ? [skips.advise(delivery, offset)] : []
+  reason: message,
+  remedies: skips ? [...remedies, skips.advise(delivery, offset)] : remedies
 })
 
 /** Copies the parts of a delivery around `skipped`, which must be a subset of its offsets. */

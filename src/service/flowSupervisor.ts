@@ -14,6 +14,7 @@ import {
   Tracer
 } from "effect"
 import { findFindingIn, toAdvice } from "../flow/findings/remedy.ts"
+import { poll } from "../kafka/wire/poll.ts"
 import { PackageUnavailable } from "../util/lazyRequire.ts"
 import { pluralize } from "../util/plural.ts"
 import {
@@ -55,11 +56,13 @@ export interface Supervision {
   readonly run: (handle: FlowHandle) => Effect.Effect<void, FlowError, Scope.Scope>
   /** Ends once the flow runs. `failure` returns the error of its last start. */
   readonly showLastKnown: (handle: FlowHandle, failure: () => unknown) => Effect.Effect<void>
+  readonly awaitSkip: (handle: FlowHandle, stopped: StoppedAtRecord) => Effect.Effect<void>
   /** These two are as in `ServiceOptions`. */
   readonly waitsForClusters?: boolean
   readonly outageAdvice?: string
 }
 
+const FAILING_POLL_MS = 500
 const MAX_RESTART_DELAY_MS = 60_000
 const RESTART_DELAYS = Schedule.min([Schedule.exponential("1 second"), Schedule.spaced(MAX_RESTART_DELAY_MS)])
 
@@ -97,7 +100,10 @@ const repeatRuns = Effect.fnUntraced(function*(supervised: Supervised, supervisi
       case "await-operator":
         state.setState("failed", finding, endedAtMs)
         if (!isServiceFailing(supervision.all())) yield* Effect.logError(`the flow has stopped: ${reason}`)
-        return
+        if (!(yield* isSkippedLater(handle, error, supervision))) return
+        state.setState("starting", null, yield* Clock.currentTimeMillis)
+        yield* Effect.logInfo("restarting the flow, because the record that stopped it was skipped")
+        continue
       case "change-guarantee":
         state.setState("retrying", finding, endedAtMs)
         yield* Effect.logWarning(`restarting the flow because its guarantee changes: ${reason}`)
@@ -123,6 +129,15 @@ const repeatRuns = Effect.fnUntraced(function*(supervised: Supervised, supervisi
   state.setState("stopped", null, yield* Clock.currentTimeMillis)
   yield* Effect.logInfo(`the flow has stopped; since it was started it has ${describeTotals(state)}`)
 })
+
+/** Waits until the record that has stopped the flow is skipped. A job does not wait, and neither does a service with no flow left. */
+const isSkippedLater = (handle: FlowHandle, error: unknown, { all, awaitSkip }: Supervision): Effect.Effect<boolean> => {
+  if (!(error instanceof StoppedAtRecord) || handle.catchUp !== null || isServiceFailing(all())) {
+    return Effect.succeed(false)
+  }
+  const failing = poll(Effect.void, { intervalMs: FAILING_POLL_MS, until: () => isServiceFailing(all()) })
+  return Effect.raceFirst(Effect.as(failing, false), Effect.as(awaitSkip(handle, error), true))
+}
 
 export type FailureReaction = "await-operator" | "change-guarantee" | "restart-at-once" | "await-cluster" | "back-off"
 

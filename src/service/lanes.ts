@@ -5,6 +5,7 @@
 import { Effect } from "effect"
 import { keyPartitionerOf } from "../config/partitioning.ts"
 import { rereadSecrets, sourceSettings, targetSettings } from "../config/clients.ts"
+import { adviseReload } from "../config/noFile.ts"
 import { offsetModeOf } from "../config/offsetMode.ts"
 import { makeCommand } from "../flow/findings/commandText.ts"
 import { makeLimitReporter } from "../flow/status/brokerLimits.ts"
@@ -256,7 +257,7 @@ const addRepairs = Effect.fnUntraced(function*(inner: LaneInput) {
 
 /** Hands the lane to mirror/lane.ts, which repeats `mirrorRound` until the lane stops. */
 const runPipeline = Effect.fnUntraced(function*(lane: LaneParts, source: LaneInput, binding: Binding) {
-  const { flow, log, metrics, state } = yield* Flow
+  const { config, flow, log, metrics, state } = yield* Flow
   const clusters = yield* Clusters
   const { controlLog } = yield* Control
   const { ensureOutput, maskGate, outputs, recordsAtStart, topics } = yield* Topics
@@ -289,6 +290,7 @@ const runPipeline = Effect.fnUntraced(function*(lane: LaneParts, source: LaneInp
     targetConfigs: (topic) => readTopicConfigs(clusters.targetAdmin, topic),
     raiseLimit: (rejection) => raiseLimit({ clusters, controlLog, flow, log, topics }, rejection),
     skips: yield* makeSkips,
+    reloadAdvice: adviseReload(config.path),
     // With equal offsets there is no watch, because the lane compares the logs itself.
     admit: (delivery) => truncations?.admit(delivery) ?? gaps.admit(delivery) ?? maskGate.admit(delivery, topics),
     interceptCopy: schemas?.interceptCopy,

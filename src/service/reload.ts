@@ -2,11 +2,12 @@
  * Decides which flows a new configuration affects.
  *
  * A running flow sees the other flows of the latest file, and applies them at its next record, refresh or sync. So it restarts only
- * if its own settings or clusters have changed, or if the loops of its own topics have, which some guards check only at the start.
+ * if its own settings, modules or clusters have changed, or if the loops of its own topics have, which some guards check only at the start.
  */
 import { isDeepStrictEqual } from "node:util"
 import { isSameCluster } from "../config/sameCluster.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
+import { listModules } from "../mirror/transforms/moduleVersions.ts"
 import { isInnerHopOfRing, loopsBack } from "../topics/topology.ts"
 
 /** The configuration for one run of a flow. Its flows and clusters are always those of the latest file. */
@@ -34,6 +35,7 @@ const describeLoops = (config: ResolvedConfig, flow: ResolvedFlow, seen: Readonl
 const inputsOf = (config: ResolvedConfig, flow: ResolvedFlow, topics: ReadonlyArray<string>) => ({
   // The origin contains the flow's position in the file.
   flow: { ...flow, groupProtocol: flow.groupProtocol.value },
+  modules: listModules(flow),
   clusters: [flow.source, flow.target].map((alias) => config.clusters.get(alias)),
   instanceId: config.instanceId,
   metricsLevel: config.metricsLevel,

@@ -5,7 +5,7 @@
  * - The service fails, with one line per flow, if no flow could start or all have failed permanently.
  * - Under `waitsForClusters`, a start that meets an outage does not count, and the flow shows its last known state meanwhile.
  * - A flow starts its reverse flow when it sees that a topic was reversed.
- * - A reload restarts only the flows that the new configuration affects (reload.ts).
+ * - A reload restarts only the flows that the new configuration affects (reload.ts), and those that have failed.
  * - On interruption, open transactions get shutdown.timeout.ms to finish. Records still held after that are released.
  */
 import { Clock, type Context, Deferred, Effect, Exit, Fiber, Scope } from "effect"
@@ -18,13 +18,14 @@ import { exportMetrics, nameInstance } from "../metrics/otlp.ts"
 import { findOwnUrl } from "../metrics/ownUrl.ts"
 import { registerProcessMetrics } from "../metrics/processMetrics.ts"
 import type { StatusInput } from "../metrics/status.ts"
+import { listModules } from "../mirror/transforms/moduleVersions.ts"
 import { VERSION } from "../version.ts"
 import { CatchUp } from "./catchUp/catchUp.ts"
 import { type OpenError, ServiceError } from "../flow/errors.ts"
 import { runFlow } from "./flow.ts"
 import type { FlowHandle } from "./flowHandle.ts"
 import { hasNoFlowStarted, type Supervised, superviseFlow, type Supervision } from "./flowSupervisor.ts"
-import { showLastKnownState } from "./lastKnownState.ts"
+import { awaitSkip, showLastKnownState } from "./lastKnownState.ts"
 import { releaseIdleMemory } from "./idleMemory.ts"
 import { findStartupOnlyChanges, followFile, isFlowUnchanged } from "./reload.ts"
 import { FlowState } from "../flow/status/flowState.ts"
@@ -160,7 +161,8 @@ const makeLauncher = Effect.fnUntraced(function*(
         () => run(followFile(() => running.config), handle)
       )
     },
-    showLastKnown: (handle, failure) => showLastKnownState(running.config, handle, failure)
+    showLastKnown: (handle, failure) => showLastKnownState(running.config, handle, failure),
+    awaitSkip: ({ flow }, stopped) => awaitSkip(running.config, flow, stopped)
   }
   // A flow that has waited for a cluster may be the last to fail its first start, while the others are still retrying.
   const noFlowStarted = yield* Deferred.make<void>()
@@ -330,7 +332,7 @@ const stop = Effect.fnUntraced(function*(all: ReadonlyArray<StartedFlow>, timeou
   yield* Fiber.interruptAll(all.map(({ fiber }) => fiber))
 })
 
-/** Stops the flows that were removed or changed, and then starts those that are not running. */
+/** Stops the flows that were removed or changed or have failed, and then starts those that are not running. */
 const reload = Effect.fnUntraced(
   function*(running: Running, next: ResolvedConfig, start: StartFlow) {
     const { config, flows } = running
@@ -342,7 +344,8 @@ const reload = Effect.fnUntraced(
     // A reverse flow stops and starts with its flow.
     const changed = new Set(
       flows.flatMap(({ handle: { flow, state } }) =>
-        flow.reverses !== undefined || isFlowUnchanged(config, next, flow.name, state.listSourceTopics())
+        flow.reverses !== undefined ||
+          (state.state !== "failed" && isFlowUnchanged(config, next, flow.name, state.listSourceTopics()))
           ? []
           : [flow.name]
       )
@@ -375,6 +378,9 @@ const reload = Effect.fnUntraced(
       stopped: stopped.difference(started)
     }).flatMap(([verb, names]) => names.size === 0 ? [] : [`${verb} ${[...names].join(", ")}`])
     yield* Effect.logInfo(`reloaded ${next.path}: ${changes.length === 0 ? "no flow has changed" : changes.join("; ")}`)
+    if (enabled.some((flow) => listModules(flow).length > 0)) {
+      yield* Effect.logInfo("a reload loads an edited module, but only a restart loads the files that a module imports")
+    }
   }
 )
 

@@ -15,7 +15,7 @@ import { findProvided } from "./provided.ts"
 import { limitRetries, retryInPlace } from "./retries.ts"
 import type { ApplyStep, MirrorRecord, TransformStep } from "./transform.ts"
 import { concealThrown, type ErrorLog, registerModule, showThrown, type WrapThrown } from "./userErrors.ts"
-import { pathToFileURL } from "node:url"
+import { locateModule } from "./moduleVersions.ts"
 import type { CreateTransform, Transform } from "./api.ts"
 
 // Loads a JavaScript or TypeScript module that exports `transform` or `createTransform`.
@@ -46,7 +46,7 @@ const openModule = Effect.fnUntraced(function*(
   const loaded = yield* attempt<Record<string, unknown>>(
     "cannot be loaded",
     OPEN_TIMEOUT_MS,
-    () => import(pathToFileURL(path).href)
+    () => import(locateModule(spec))
   )
   const exported = [loaded["transform"], loaded["default"]].find(Predicate.isFunction)
   if (exported !== undefined) return exported as Transform
