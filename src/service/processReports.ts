@@ -5,6 +5,7 @@
  * - While all is well, nothing is written. The processes' addresses are in the leader election group, and need no record.
  * - A report counts only while its process is a member of that group. The leader deletes the others.
  * - Every start reads the whole control topic, so the larger a report is, the less often it is written.
+ * - Problems that come and go are news each time, so all writes also share a budget of about 5 MB a day.
  */
 import { Clock, Effect, type Scope } from "effect"
 import type { PolledControlLog } from "../flow/control/controlLog.ts"
@@ -30,6 +31,9 @@ const TICK_MS = 1_000
 /** The average rates of writing, for a report that is about something new and for one that only has other counts or messages. */
 const NEWS_CHARACTERS_PER_SECOND = 2_000
 const DETAIL_CHARACTERS_PER_SECOND = 50
+/** The budget lets a process write this much at once, and then refills at this rate. */
+const BURST_CHARACTERS = 100_000
+const BUDGET_CHARACTERS_PER_SECOND = 60
 /** A new group is not ready until the next pass of group sync. */
 const PASSING_GROUP_MS = 10_000
 /** If the control topic has not been read for this long, the other processes are unknown. An idle flow reads it every 12 seconds. */
@@ -109,6 +113,8 @@ class ReportWriter {
   readonly #selectUnreported = makeLastingFilter(PASSING_GROUP_MS)
   readonly #selectDeparted = makeLastingFilter(DEPARTED_MS)
   #writtenAtMs = -Infinity
+  /** How much of the budget was in use after the last write. */
+  #spent = 0
 
   constructor(parts: ProcessReportParts) {
     this.#parts = parts
@@ -142,7 +148,10 @@ class ReportWriter {
     if (controlLog.cached().get(key) === value) return []
     const isNews = stored === undefined || outlineReport(stored) !== outlineReport(report)
     const rate = isNews ? NEWS_CHARACTERS_PER_SECOND : DETAIL_CHARACTERS_PER_SECOND
-    if ((monotonicMs - this.#writtenAtMs) / 1_000 * rate < value.length) return []
+    const seconds = (monotonicMs - this.#writtenAtMs) / 1_000
+    const spent = Math.max(0, this.#spent - seconds * BUDGET_CHARACTERS_PER_SECOND)
+    if (seconds * rate < value.length || spent > BURST_CHARACTERS) return []
+    this.#spent = spent + value.length
     this.#writtenAtMs = monotonicMs
     return [[key, value]]
   }
