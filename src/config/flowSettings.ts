@@ -28,7 +28,7 @@ export const DEFAULT_EXCLUDES = ["mm2.*\\.internal", ".*\\.replica", "__.*"]
 
 /** As in Kafka's Topic.validate: 1 to 249 legal characters, and not "." or "..". */
 export const TOPIC_NAME = /^(?!\.{1,2}$)[a-zA-Z0-9._-]{1,249}$/
-const TOPIC_ALLOWED = "a topic name (1 to 249 letters, digits, dots, underscores and hyphens)"
+export const TOPIC_ALLOWED = "a topic name (1 to 249 letters, digits, dots, underscores and hyphens)"
 const NAME = /\S/
 export const REVERSE_SUFFIX = ".reverse"
 const MAX_INT = 2_147_483_647

@@ -7,7 +7,7 @@ import { EMPTY, intersect, type RangeSet, rangeSet, subtract } from "../util/off
 import type { WireError } from "../kafka/wire/errors.ts"
 import { partitionNameOf } from "../kafka/wire/partitionName.ts"
 import { nowMs } from "../kafka/wire/retry.ts"
-import { type CopiedDelivery, type CopyFailure, type CopyRules, failedOffsetsOf } from "./copy/copyUnit.ts"
+import { type CopiedDelivery, type CopyFailure, type CopyRules, failedOffsetsOf, sourceOffset } from "./copy/copyUnit.ts"
 import { GrowthAllowance } from "./copy/growth.ts"
 import { MAX_MERGED_BYTES } from "./copy/planBatches.ts"
 import { placeAgain } from "./copy/splitOutputs.ts"
@@ -20,7 +20,7 @@ import { CALL_BACKOFF } from "./deliveryCalls.ts"
 import type { CopyProblem, CopyResult, LaneContext } from "./laneContext.ts"
 import { narrowItem, postponeItem, type WaitReason, type QueueItem } from "./queueItem.ts"
 import { SHARE_MERGE_RECORDS, SHARE_TRANSACTION_RECORDS } from "./shareLimits.ts"
-import { copyAround, suggestSkip } from "./skips.ts"
+import { copyAround, CREATE_TOPIC, suggestSkip } from "./skips.ts"
 
 /** An item to write. Its outputs and failures cover its delivery, and no failure is retriable. */
 export type Work = QueueItem & { readonly copied: CopiedDelivery }
@@ -142,12 +142,16 @@ const ensureOutputs = Effect.fnUntraced(function*<E>(
   lane: LaneContext<E>,
   delivery: Delivery,
   copied: CopiedDelivery,
-  describe: (topic: string) => string
+  describe: (topic: string, offset: number) => string
 ): Effect.fn.Return<CopyResult, WireError> {
-  const topics = new Set(copied.units.flatMap((unit) => unit.outputs.map((output) => output.topic)))
+  const outputs = copied.units.flatMap((unit) => unit.outputs)
+  const topics = new Set(outputs.map((output) => output.topic))
   for (const topic of topics) {
     const problem = yield* lane.options.ensureOutput(topic, delivery.topic, delivery.partition)
-    if (problem !== null) return Result.fail({ reason: `${describe(topic)}: ${problem}`, isUnreadable: false })
+    if (problem === null) continue
+    const offset = Math.min(...outputs.filter((one) => one.topic === topic).map((one) => sourceOffset(one, 0)))
+    const advice = { message: `${describe(topic, offset)}: ${problem}`, remedies: [CREATE_TOPIC] }
+    return Result.fail({ ...suggestSkip(lane.options.skips, advice, delivery, offset), isUnreadable: false })
   }
   const { placement } = lane.options
   if (placement === undefined) return Result.succeed(copied)
@@ -195,7 +199,7 @@ const copyWith = Effect.fnUntraced(
       retrySoon: queue.retryNow
     }) ?? copy(chain)
     if (copied._tag === "Failure" || (chain === null && placement === undefined)) return copied
-    const describe = (topic: string) => `a transform routes records to topic ${topic}, which the target does not have`
+    const describe = (topic: string, offset: number) => `a transform routes offset ${offset} to topic ${topic}, which is not available`
     return yield* ensureOutputs(lane, delivery, copied.success, describe)
   }
 )

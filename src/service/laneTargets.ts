@@ -5,6 +5,7 @@ import type { WireError } from "../kafka/wire/errors.ts"
 import { ZERO_UUID } from "../kafka/wire/protocol/schema.ts"
 import { isTopicId } from "../kafka/wire/topicId.ts"
 import type { TargetLookup } from "../mirror/laneContext.ts"
+import { withRouteGuard } from "../mirror/transforms/resultGuards.ts"
 import { nameBeforeRouting } from "../mirror/transforms/routed.ts"
 import { spareHeartbeats } from "../topics/heartbeatContents.ts"
 import {
@@ -28,9 +29,9 @@ export interface TargetResolverOptions {
 export const makeTargetResolver = Effect.fnUntraced(function*(options: TargetResolverOptions) {
   const { config, flow } = yield* Flow
   const clusters = yield* Clusters
-  const { ensureOutput, topics } = yield* Topics
+  const { ensureOutput, outputs, topics } = yield* Topics
   const schemas = yield* Schemas
-  const transforms = (yield* Routing).makeLaneChain()
+  const transforms = withRouteGuard(flow, (yield* Routing).makeLaneChain(), outputs.invalid)
   const identifyTopics = yield* makeTopicIdentifier(options.provenanceWarnings)
   const compression = compressionOf(config, flow)
   return Effect.fnUntraced(

@@ -4,7 +4,7 @@
  * `startLayer` and `laneLayer`, at the end, list the steps. Each step builds one service of services.ts from those before it.
  */
 import { Clock, type Context, Deferred, Effect, Layer } from "effect"
-import { withKeyGuard } from "../mirror/transforms/keptKeys.ts"
+import { withKeyGuard } from "../mirror/transforms/resultGuards.ts"
 import { hasPaths } from "../config/transforms.ts"
 import type { ResolvedConfig } from "../config/types.ts"
 import { BlockedPartitions } from "./catchUp/blockedPartitions.ts"

@@ -7,7 +7,8 @@ import { keyPartitionerOf } from "../config/partitioning.ts"
 import { isUserCode } from "../config/transforms.ts"
 import type { ResolvedFlow } from "../config/types.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
-import type { BrokerError, WireError } from "../kafka/wire/errors.ts"
+import { BrokerError, type WireError } from "../kafka/wire/errors.ts"
+import { INVALID_TOPIC_EXCEPTION } from "../kafka/wire/protocol/errorCodes.ts"
 import { isRetriable } from "../kafka/wire/retry.ts"
 import type { Output } from "../mirror/copy/copyUnit.ts"
 import { type DeadLetters, encodeDeadLetters } from "../mirror/copy/deadLetters.ts"
@@ -37,6 +38,8 @@ export class OutputTopics {
   readonly #deadLetterTopics: TargetTopics | null
   /** Topics that have disappeared from the target. */
   readonly #lost = new Set<string>()
+  /** The names that the target has rejected as invalid. Unlike a denial or a quota, that does not pass. */
+  readonly invalid = new Set<string>()
 
   constructor(options: OutputTopicsOptions) {
     const { flow, targetAdmin } = options
@@ -97,6 +100,7 @@ export class OutputTopics {
       : topics.ensureRouted(topic, sourceTopic, Math.max(partition + 1, source?.partitions ?? 1))
     return Effect.map(Effect.andThen(beforeCreation, ensured), (problem) => {
       if (problem === null) this.#lost.delete(topic)
+      if (problem instanceof BrokerError && problem.code === INVALID_TOPIC_EXCEPTION) this.invalid.add(topic)
       return problem?.message ?? null
     })
   }

@@ -5,7 +5,7 @@ import type { MaskCounts } from "../../metrics/maskCounts.ts"
 import { openCommandChain } from "../../mirror/transforms/build.ts"
 import { IN_COMMAND } from "../../mirror/transforms/fields/sourceSchemas.ts"
 import type { TransformChain } from "../../mirror/transforms/chain.ts"
-import { withKeyGuard } from "../../mirror/transforms/keptKeys.ts"
+import { withKeyGuard } from "../../mirror/transforms/resultGuards.ts"
 import { openRegistrySchemas, openTransformSchemas } from "../../sync/schemas/transformSchemas.ts"
 
 export const openFlowChain = (config: ResolvedConfig, flow: ResolvedFlow, masks?: MaskCounts) =>

@@ -1,5 +1,6 @@
 /** Converts a record for a user's transform, and checks and converts the result. No error quotes the result. */
 import { Predicate } from "effect"
+import { TOPIC_ALLOWED, TOPIC_NAME } from "../../config/flowSettings.ts"
 import type { TransformHeader, TransformRecord } from "./api.ts"
 import type { Header, MirrorRecord } from "./transform.ts"
 
@@ -130,6 +131,9 @@ export const copyResult = <A>(result: A): A => {
   return { ...copy, [copied]: true } as A
 }
 
+/** No client may write to these. */
+const KAFKA_TOPICS = new Set(["__consumer_offsets", "__transaction_state", "__share_group_state", "__cluster_metadata"])
+
 export const fromUser = (result: unknown, record: MirrorRecord, given: TransformRecord): MirrorRecord | null => {
   if (result === null) return null
   const what = describeNonRecord(result, given)
@@ -137,6 +141,9 @@ export const fromUser = (result: unknown, record: MirrorRecord, given: Transform
   const next = { ...given, ...(result as Partial<TransformRecord>) }
   if (typeof next.topic !== "string" || next.topic === "") {
     throw new TypeError("returned a record whose topic is empty or not a string")
+  }
+  if (next.topic !== record.topic && (!TOPIC_NAME.test(next.topic) || KAFKA_TOPICS.has(next.topic))) {
+    throw new TypeError(`returned a topic that is illegal or Kafka's own; expected ${TOPIC_ALLOWED}`)
   }
   if (!Array.isArray(next.headers)) throw new TypeError("returned headers that are not a list")
   // `map` would skip a hole in the list.

@@ -94,7 +94,7 @@ itVirtual("a record whose dead-letter topic cannot be created waits for it, and 
     yield* removeTopic(world.west, "dead.sales")
     world.west.createTopic("dead_sales")
     world.append("sales", 0, "a")
-    yield* world.until("the remedy", () => /^Option 1: .*Create that topic/.test(listSteps(process.flow())[0]))
+    yield* world.until("the remedy", () => /^Option 1: The flow keeps trying/.test(listSteps(process.flow())[0]))
     yield* removeTopic(world.west, "dead_sales")
     yield* world.until("the dead letter", () => world.read("dead.sales").length === 1)
   }))
