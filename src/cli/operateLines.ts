@@ -6,7 +6,10 @@ export const SHOWN_ITEMS = 10
 export const listShownTopics = (topics: ReadonlyArray<string>, detail: Detail): string =>
   listNames(topics, detail, SHOWN_ITEMS)
 
-export const describeProcesses = ({ processes, warnings }: SendResult, ifNone = "no process is running; this applies when one starts"): ReadonlyArray<string> =>
+export const describeProcesses = (
+  { processes, warnings }: SendResult,
+  ifNone = "no process is running; this applies when one starts"
+): ReadonlyArray<string> =>
   warnings.length > 0
     ? warnings.map((warning) => `  warning: ${warning}`)
     : processes.length === 0

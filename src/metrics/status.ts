@@ -147,6 +147,8 @@ export class FlowStatus extends Schema.Class<FlowStatus>("FlowStatus")({
   reason: Schema.NullOr(Schema.String),
   /** The flow is blocked only in other processes, so this one is ready. */
   isBlockedElsewhere: Schema.optionalKey(Schema.Boolean),
+  /** The message of the finding `transform-broken`, if this process has it. The process is then not ready. */
+  brokenTransform: Schema.optionalKey(Schema.String),
   /** `failover.enabled` is false, as written or inferred. `failover` then has only the findings about the copies and the service. */
   isFailoverDisabled: Schema.optionalKey(Schema.Boolean),
   /** The alias of such a flow's site, if one of its clusters is a site and the other a centre. */
@@ -198,7 +200,7 @@ export type StatusInput = (typeof StatusDocument)["Encoded"]
 
 export interface Readiness {
   readonly ready: boolean
-  /** One message for each flow that is not running. */
+  /** One message for each flow that is not running, or has a broken transform. */
   readonly reasons: ReadonlyArray<string>
 }
 
@@ -225,5 +227,6 @@ export const readiness = ({ flows }: StatusInput): Readiness => {
   const troubled = stopped.filter((flow) => !isExcusable || (flow.offline === undefined && flow.isSettling !== true))
   const reasons = omitTroubledSites(troubled, flows)
     .map((flow) => `flow ${flow.name} is ${flow.state}${flow.reason === null ? "" : `: ${flow.reason}`}`)
+    .concat(flows.flatMap(({ brokenTransform, name }) => brokenTransform ? `flow ${name}: ${brokenTransform}` : []))
   return { ready: reasons.length === 0, reasons }
 }

@@ -7,7 +7,13 @@ import { EMPTY, intersect, type RangeSet, rangeSet, subtract } from "../util/off
 import type { WireError } from "../kafka/wire/errors.ts"
 import { partitionNameOf } from "../kafka/wire/partitionName.ts"
 import { nowMs } from "../kafka/wire/retry.ts"
-import { type CopiedDelivery, type CopyFailure, type CopyRules, failedOffsetsOf, sourceOffset } from "./copy/copyUnit.ts"
+import {
+  type CopiedDelivery,
+  type CopyFailure,
+  type CopyRules,
+  failedOffsetsOf,
+  sourceOffset
+} from "./copy/copyUnit.ts"
 import { GrowthAllowance } from "./copy/growth.ts"
 import { MAX_MERGED_BYTES } from "./copy/planBatches.ts"
 import { placeAgain } from "./copy/splitOutputs.ts"
@@ -199,7 +205,8 @@ const copyWith = Effect.fnUntraced(
       retrySoon: queue.retryNow
     }) ?? copy(chain)
     if (copied._tag === "Failure" || (chain === null && placement === undefined)) return copied
-    const describe = (topic: string, offset: number) => `a transform routes offset ${offset} to topic ${topic}, which is not available`
+    const describe = (topic: string, offset: number) =>
+      `a transform routes offset ${offset} to topic ${topic}, which is not available`
     return yield* ensureOutputs(lane, delivery, copied.success, describe)
   }
 )

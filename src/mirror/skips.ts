@@ -14,7 +14,9 @@ export interface Skips {
 }
 
 /** The remedy for a record whose dead-letter topic or routed topic is missing. */
-export const CREATE_TOPIC = { text: "The flow keeps trying. Fix what the message names, so that the mirror can create or use that topic" }
+export const CREATE_TOPIC = {
+  text: "The flow keeps trying. Fix what the message names, so that the mirror can create or use that topic"
+}
 
 /** Why a record cannot be mirrored. A skip cannot be undone, so its command follows the remedies that keep the record. */
 export const suggestSkip = (

@@ -131,7 +131,11 @@ const repeatRuns = Effect.fnUntraced(function*(supervised: Supervised, supervisi
 })
 
 /** Waits until the record that has stopped the flow is skipped. A job does not wait, and neither does a service with no flow left. */
-const isSkippedLater = (handle: FlowHandle, error: unknown, { all, awaitSkip }: Supervision): Effect.Effect<boolean> => {
+const isSkippedLater = (
+  handle: FlowHandle,
+  error: unknown,
+  { all, awaitSkip }: Supervision
+): Effect.Effect<boolean> => {
   if (!(error instanceof StoppedAtRecord) || handle.catchUp !== null || isServiceFailing(all())) {
     return Effect.succeed(false)
   }

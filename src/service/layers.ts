@@ -4,6 +4,7 @@
  * `startLayer` and `laneLayer`, at the end, list the steps. Each step builds one service of services.ts from those before it.
  */
 import { Clock, type Context, Deferred, Effect, Layer } from "effect"
+import type { OnTransformCall } from "../mirror/transforms/calls.ts"
 import { withKeyGuard } from "../mirror/transforms/resultGuards.ts"
 import { hasPaths } from "../config/transforms.ts"
 import type { ResolvedConfig } from "../config/types.ts"
@@ -108,7 +109,11 @@ const connect = Effect.gen(function*() {
 
 const buildRouting = Effect.gen(function*() {
   const run = yield* Flow
-  const { config, flow, metrics: { masks, transformCall: onCall } } = run
+  const { config, flow, metrics: { masks, transformCall }, state } = run
+  const onCall: OnTransformCall = (name, seconds, failure) => {
+    transformCall(name, seconds, failure !== null)
+    state.transformCalls.add(name, failure)
+  }
   const { mayLogRecords, transforms } = flow
   const schemas = yield* openTransformSchemas(config, flow, IN_LANE)
   const openChain = yield* openLaneChains(transforms, { mayLogRecords, masks, onCall, schemas })

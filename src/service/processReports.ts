@@ -34,6 +34,8 @@ const DETAIL_CHARACTERS_PER_SECOND = 50
 /** The budget lets a process write this much at once, and then refills at this rate. */
 const BURST_CHARACTERS = 100_000
 const BUDGET_CHARACTERS_PER_SECOND = 60
+/** The key and the batch header of a report, and of the tombstone that may follow it. */
+const WRITE_OVERHEAD = 250
 /** A new group is not ready until the next pass of group sync. */
 const PASSING_GROUP_MS = 10_000
 /** If the control topic has not been read for this long, the other processes are unknown. An idle flow reads it every 12 seconds. */
@@ -79,6 +81,7 @@ const readPeers = (parts: ProcessReportParts, monotonicMs: number): FlowPeers =>
     processes: [address, ...others.map((one) => one.address)],
     problems: reports.flatMap((report) => listReportedProblems(report, flow.name, report.instance)),
     leftOut: reports.flatMap(({ leftOut }) => leftOut),
+    failingTransforms: reports.flatMap(({ failingTransforms = [] }) => failingTransforms),
     groups: hasReportingLeader ? { ...groups, behindBelow: isComplete ? groups.behindBelow : null } : null,
     groupNames
   }
@@ -151,7 +154,7 @@ class ReportWriter {
     const seconds = (monotonicMs - this.#writtenAtMs) / 1_000
     const spent = Math.max(0, this.#spent - seconds * BUDGET_CHARACTERS_PER_SECOND)
     if (seconds * rate < value.length || spent > BURST_CHARACTERS) return []
-    this.#spent = spent + value.length
+    this.#spent = spent + value.length + WRITE_OVERHEAD
     this.#writtenAtMs = monotonicMs
     return [[key, value]]
   }

@@ -20,6 +20,7 @@ import { registerProcessMetrics } from "../metrics/processMetrics.ts"
 import type { StatusInput } from "../metrics/status.ts"
 import { listModules } from "../mirror/transforms/moduleVersions.ts"
 import { VERSION } from "../version.ts"
+import { checkTransforms } from "./brokenTransforms.ts"
 import { CatchUp } from "./catchUp/catchUp.ts"
 import { type OpenError, ServiceError } from "../flow/errors.ts"
 import { runFlow } from "./flow.ts"
@@ -207,6 +208,7 @@ const serveStatus = Effect.fnUntraced(
       reportStatus(handles(), { config: running.config, version: VERSION, startedAtMs, wallMs })
     const status = Effect.map(Clock.currentTimeMillis, report)
     const check = Effect.map(Clock.currentTimeMillis, (wallMs) => {
+      checkTransforms(handles(), running.config.path)
       for (const handle of handles()) checkConditions(handle, running.config, wallMs)
     })
     yield* Effect.forkScoped(Effect.forever(Effect.delay(check, CONDITIONS_INTERVAL_MS)))

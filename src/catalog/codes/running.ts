@@ -49,6 +49,16 @@ export const RUNNING_FINDINGS = {
     headline: ({ names }) => `records are being left out${names}`,
     about: "Records of a topic keep being dead-lettered or skipped. Fix the error that the log gives."
   },
+  "transform-broken": {
+    ...RUNNING,
+    severity: "problem",
+    follows: [],
+    explains: ["records-failing"],
+    precedence: 4,
+    headline: ({ process }) => `a transform fails on every record in ${process}`,
+    about:
+      "A transform has failed on every call since the process loaded it. The process is not ready, which stops a rolling update. Roll the change back, or correct the transform."
+  },
   "topic-paused": {
     ...RUNNING,
     severity: "risk",

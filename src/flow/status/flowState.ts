@@ -20,6 +20,7 @@ import { RecentRate } from "./recentRate.ts"
 import { TaskAges } from "./taskAges.ts"
 import { ThreadLoad } from "../../util/threadLoad.ts"
 import { hidesTopic, findDefinition, type FindingCode, isAboutService } from "../../catalog/catalog.ts"
+import { TransformCalls } from "./transformCalls.ts"
 import { ProblemStore } from "./problemStore.ts"
 
 export type FlowStateName = "starting" | "running" | "blocked" | "retrying" | "failed" | "stopping" | "stopped"
@@ -179,6 +180,7 @@ export class FlowState {
   /** This process's status page, if it serves one. */
   url: string | null = null
   readonly leftOut = new LeftOutPeriods()
+  readonly transformCalls = new TransformCalls()
   readonly #groupRates = new GroupRates()
   /** While the flow waits for a cluster: the last lags that its control topic has. */
   storedLags: ReadonlyArray<LagReading> = []

@@ -2,6 +2,7 @@
 import type { GroupStatus, ProcessStatus } from "../../metrics/status.ts"
 import type { LeftOutTopic } from "./leftOut.ts"
 import type { OpenFinding } from "./problems.ts"
+import type { FailingTransform } from "./transformCalls.ts"
 
 export type ProcessAddress = Omit<typeof ProcessStatus.Type, "isSelf">
 
@@ -20,12 +21,21 @@ export interface FlowPeers {
   readonly processes: ReadonlyArray<ProcessAddress> | null
   readonly problems: ReadonlyArray<PeerFinding>
   readonly leftOut: ReadonlyArray<LeftOutTopic>
+  /** One entry for each process in which a transform keeps failing. */
+  readonly failingTransforms: ReadonlyArray<FailingTransform>
   /** Null unless the leader is another process, and is known to report them. */
   readonly groups: NotableGroups | null
   /** The groups that were synced when the control topic was last read. */
   readonly groupNames: ReadonlyArray<string>
 }
 
-export const UNKNOWN_PEERS: FlowPeers = { processes: null, problems: [], leftOut: [], groups: null, groupNames: [] }
+export const UNKNOWN_PEERS: FlowPeers = {
+  processes: null,
+  problems: [],
+  leftOut: [],
+  failingTransforms: [],
+  groups: null,
+  groupNames: []
+}
 
 export const hasPeers = ({ processes }: FlowPeers): boolean => (processes?.length ?? 0) > 1

@@ -1,9 +1,11 @@
 /** Calls a user's transform within its `timeout.ms` and its `concurrency`. A synchronous call allocates no promise. */
 import { Effect, Latch, Predicate } from "effect"
 import type { CallSettings } from "../../config/transforms.ts"
+import type { FailedCall } from "../../flow/status/transformCalls.ts"
 import { monotonicMs } from "../../kafka/wire/retry.ts"
 import type { Transform, TransformRecord } from "./api.ts"
 import { CallContext } from "./callContext.ts"
+import { isRetriable } from "./chain.ts"
 import type { ApplyStep, MirrorRecord, TransformStep } from "./transform.ts"
 import type { WrapThrown } from "./userErrors.ts"
 import { fromUser, toUser } from "./userRecord.ts"
@@ -168,13 +170,13 @@ export const limitConcurrency = (apply: ApplyStep, limit: number): ApplyStep => 
   }
 }
 
-export type OnTransformCall = (transform: string, seconds: number, hasFailed: boolean) => void
+export type OnTransformCall = (transform: string, seconds: number, failure: FailedCall | null) => void
 
 export const measureCalls = ({ apply, name }: TransformStep, onCall: OnTransformCall): ApplyStep => (record) => {
   const startMs = performance.now()
-  const report = (hasFailed: boolean): void => onCall(name, (performance.now() - startMs) / 1_000, hasFailed)
-  return watchCall(() => apply(record), () => report(false), (thrown) => {
-    report(true)
+  const report = (failure: FailedCall | null): void => onCall(name, (performance.now() - startMs) / 1_000, failure)
+  return watchCall(() => apply(record), () => report(null), (thrown) => {
+    report({ record: `${record.topic} ${record.partition} ${record.offset}`, isTemporary: isRetriable(thrown) })
     return thrown
   })
 }

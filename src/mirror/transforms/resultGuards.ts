@@ -40,5 +40,8 @@ const INVALID_ROUTE = "returned a topic that the target rejects as invalid, such
 
 /** Fails a record whose topic the target will not create, because waiting for that topic would hold up the partition forever. */
 export const withRouteGuard = (flow: ResolvedFlow, chain: TransformChain | null, invalid: ReadonlySet<string>) =>
-  withGuard(flow, chain, (original, { topic }) =>
-    topic !== original.topic && invalid.has(topic) ? new TypeError(INVALID_ROUTE) : null)
+  withGuard(
+    flow,
+    chain,
+    (original, { topic }) => topic !== original.topic && invalid.has(topic) ? new TypeError(INVALID_ROUTE) : null
+  )

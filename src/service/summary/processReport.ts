@@ -91,12 +91,18 @@ export const makeReport = (
   )
   const causes = [...byCause.values()].slice(0, MAX_CAUSES).flatMap((alike) => toCause(state, alike))
   const leftOut = state.leftOut.list(wallMs).slice(0, MAX_TOPICS)
-  if (causes.length + leftOut.length + notableGroups.length === 0) return null
-  return { causes, leftOut, ...notableGroups.length > 0 && { groups: boundGroups(notableGroups) } }
+  const failingTransforms = isAside ? [] : state.transformCalls.listFailing()
+  if (causes.length + leftOut.length + failingTransforms.length + notableGroups.length === 0) return null
+  return {
+    causes,
+    leftOut,
+    ...failingTransforms.length > 0 && { failingTransforms },
+    ...notableGroups.length > 0 && { groups: boundGroups(notableGroups) }
+  }
 }
 
 /** What a report is about, without its messages and counts. */
-export const outlineReport = ({ causes, groups, leftOut }: ProcessReport): string =>
+export const outlineReport = ({ causes, failingTransforms, groups, leftOut }: ProcessReport): string =>
   JSON.stringify([
     causes.map(({ cause, code, described, named, owner }) => [
       [owner.name, code, cause?.errorCode],
@@ -105,6 +111,7 @@ export const outlineReport = ({ causes, groups, leftOut }: ProcessReport): strin
       described.map(({ remedies }) => remedies.map(({ command }) => command))
     ]),
     leftOut.map(({ topic }) => topic).sort(),
+    failingTransforms,
     groups?.listed.map(({ group, ready }) => `${group} ${ready}`).sort()
   ])
 

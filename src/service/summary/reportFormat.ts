@@ -58,6 +58,7 @@ export const ProcessReport = Schema.Struct({
   leftOut: Schema.Array(
     Schema.Struct({ topic: Text, records: Schema.Number, sinceMs: Schema.Number, isDeadLettered: Schema.Boolean })
   ),
+  failingTransforms: Schema.optionalKey(Schema.Array(Schema.Struct({ name: Text, hasWorked: Schema.Boolean }))),
   /** Only from the leader, and only if a group is notable. */
   groups: Schema.optionalKey(
     Schema.Struct({ listed: Schema.Array(GroupStatus), behindBelow: Schema.NullOr(Schema.Number) })

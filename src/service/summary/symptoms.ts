@@ -2,7 +2,7 @@
  * Selects the findings that a flow's summary shows, and gives each the keys by which causes.ts groups it. The catalog has what a
  * code means. No code here reads a message. Pure.
  */
-import { findDefinition } from "../../catalog/catalog.ts"
+import { CATALOG, findDefinition } from "../../catalog/catalog.ts"
 import { kafkaError } from "../../kafka/wire/protocol/kafkaErrors.ts"
 import type { AdviceStatus } from "../../metrics/failoverStatus.ts"
 import { aboutFlow, makeFinding, nameSubject } from "../../flow/findings/finding.ts"
@@ -45,6 +45,8 @@ const identifyKind = ({ cause, code, owner, subject }: OpenFinding): string => {
   return groupedBy === "error" ? `${code} ${cause?.cluster} ${cause?.errorCode}` : `${code} ${subject.kind}`
 }
 
+const EXPLAINED = new Set(Object.values(CATALOG).flatMap(({ explains = [] }) => explains))
+
 const listLinks = (finding: OpenFinding): ReadonlyArray<string> => {
   const { cause: { errorCode, process, task } = {}, code, owner, subject } = finding
   const { blocks, explains = [], follows = [], stallsTopic } = findDefinition(code) ?? {}
@@ -55,7 +57,7 @@ const listLinks = (finding: OpenFinding): ReadonlyArray<string> => {
     // A guard's finding is in its task and in the failover check.
     ...follows.length === 0 ? [`${code} ${nameSubject(finding)}`] : [],
     // The link of a finding that another one `explains` is its code.
-    ...follows.length === 1 ? [code] : [],
+    ...follows.length === 1 || EXPLAINED.has(code) ? [code] : [],
     ...explains,
     ...owner.isTask === true || blocks === "flow" ? [`task ${owner.name}`] : [],
     ...stallsTopic && subject.kind === "topic" ? [`stalled ${subject.name}`] : []

@@ -94,7 +94,11 @@ describe("rejected dead-letter records", () => {
       error: rejectRecords(INVALID_RECORD),
       result: [{ recordCount: 1 }, { recordCount: 2 }]
     },
-    { do: "block once alone", error: rejectRecords(INVALID_RECORD), result: { remedies: [{ text: expect.stringContaining("errors.deadletterqueue.content") }] } },
+    {
+      do: "block once alone",
+      error: rejectRecords(INVALID_RECORD),
+      result: { remedies: [{ text: expect.stringContaining("errors.deadletterqueue.content") }] }
+    },
     { do: "of a transform stop the flow if denied", more: 2, error: DENIED, result: STOPS },
     { do: "of the target wait if denied", stage: "TASK_PUT", error: DENIED, result: WAITS },
     { do: "wait for a missing topic", error: rejectPartition(Code.UNKNOWN_TOPIC_ID), result: WAITS },

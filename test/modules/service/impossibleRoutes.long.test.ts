@@ -39,16 +39,19 @@ itVirtual.each(["docker/api", "docker_api"])(
     })
 )
 
-itVirtual("a record for a topic that is not the flow's blocks with its offset, until the printed skip", () =>
-  Effect.gen(function*() {
-    const world = yield* makeProcessWorld(PROVIDED)
-    world.west.createTopic("audit")
-    world.west.append("audit", 0, [{ value: "an application's" }])
-    world.append("sales", 0, ...numbers(41))
-    const process = yield* world.start((record) => record.offset === 20 ? { topic: "audit" } : record)
-    yield* world.until("the block", () => process.flow().state === "blocked")
-    assert.include(process.flow().reason, "routes offset 20 to topic audit")
-    assert.match(listSteps(process.flow())[0], /^Option 1: The flow keeps trying/)
-    yield* world.runPrinted(process.flow())
-    yield* world.until("the others", () => world.read("east.sales").join() === OTHERS.join())
-  }))
+itVirtual(
+  "a record for a topic that is not the flow's blocks with its offset, until the printed skip",
+  () =>
+    Effect.gen(function*() {
+      const world = yield* makeProcessWorld(PROVIDED)
+      world.west.createTopic("audit")
+      world.west.append("audit", 0, [{ value: "an application's" }])
+      world.append("sales", 0, ...numbers(41))
+      const process = yield* world.start((record) => record.offset === 20 ? { topic: "audit" } : record)
+      yield* world.until("the block", () => process.flow().state === "blocked")
+      assert.include(process.flow().reason, "routes offset 20 to topic audit")
+      assert.match(listSteps(process.flow())[0], /^Option 1: The flow keeps trying/)
+      yield* world.runPrinted(process.flow())
+      yield* world.until("the others", () => world.read("east.sales").join() === OTHERS.join())
+    })
+)

@@ -36,11 +36,12 @@ export const makeProcessWorld = Effect.fnUntraced(function*(flow: Plain, partiti
   const start = Effect.fnUntraced(function*(lookup: library.ProvidedTransform = (record) => record) {
     const scope = yield* Scope.fork(yield* Effect.scope)
     const configs = yield* Queue.unbounded<ResolvedConfig>()
-    const service = yield* startService(yield* loadFile, { untilCaughtUp: false, nextConfig: Queue.take(configs) }).pipe(
-      Scope.provide(scope),
-      Effect.provide([logger, library.provideTransforms({ lookup })]),
-      Effect.provideService(Metric.MetricRegistry, new Map())
-    )
+    const service = yield* startService(yield* loadFile, { untilCaughtUp: false, nextConfig: Queue.take(configs) })
+      .pipe(
+        Scope.provide(scope),
+        Effect.provide([logger, library.provideTransforms({ lookup })]),
+        Effect.provideService(Metric.MetricRegistry, new Map())
+      )
     yield* service.started
     const run = Effect.runSyncWith(yield* Effect.context())
     return {

@@ -51,22 +51,25 @@ describe("a flow that a record has stopped", () => {
   )
 })
 
-itVirtual("a reload restarts a running flow only if its module was edited, and then runs the new code", () =>
-  Effect.gen(function*() {
-    const module = yield* writeModule(`export const transform = () => ({ value: "old" })`)
-    const world = yield* makeProcessWorld(module)
-    const { hangUp } = yield* world.start()
-    world.append("sales", 0, "a")
-    yield* world.until("the first record", () => world.read("east.sales").length === 1)
-    yield* hangUp
-    yield* world.until("the reload", () => world.lines.some((line) => line.endsWith("no flow has changed")))
-    writeFileSync(module["transforms.own.path"], `export const transform = () => ({ value: "new" })`)
-    yield* hangUp
-    yield* world.until("the restart", () => world.lines.some((line) => line.endsWith("restarted flow")))
-    world.append("sales", 0, "b")
-    yield* world.until("the second record", () => world.read("east.sales").length === 2)
-    assert.deepStrictEqual(world.read("east.sales"), ["new", "old"])
-  }))
+itVirtual(
+  "a reload restarts a running flow only if its module was edited, and then runs the new code",
+  () =>
+    Effect.gen(function*() {
+      const module = yield* writeModule(`export const transform = () => ({ value: "old" })`)
+      const world = yield* makeProcessWorld(module)
+      const { hangUp } = yield* world.start()
+      world.append("sales", 0, "a")
+      yield* world.until("the first record", () => world.read("east.sales").length === 1)
+      yield* hangUp
+      yield* world.until("the reload", () => world.lines.some((line) => line.endsWith("no flow has changed")))
+      writeFileSync(module["transforms.own.path"], `export const transform = () => ({ value: "new" })`)
+      yield* hangUp
+      yield* world.until("the restart", () => world.lines.some((line) => line.endsWith("restarted flow")))
+      world.append("sales", 0, "b")
+      yield* world.until("the second record", () => world.read("east.sales").length === 2)
+      assert.deepStrictEqual(world.read("east.sales"), ["new", "old"])
+    })
+)
 
 describe("while a transform's service is down, the first remedy keeps the record", () => {
   itVirtual.each([
@@ -86,15 +89,18 @@ describe("while a transform's service is down, the first remedy keeps the record
     }))
 })
 
-itVirtual("a record whose dead-letter topic cannot be created waits for it, and the first remedy says so", () =>
-  Effect.gen(function*() {
-    const world = yield* makeProcessWorld({ ...PROVIDED, "errors.deadletterqueue.topic.name": "dead.sales" })
-    const process = yield* world.start(() => Effect.fail("no"))
-    yield* world.until("the start", () => process.readiness().ready)
-    yield* removeTopic(world.west, "dead.sales")
-    world.west.createTopic("dead_sales")
-    world.append("sales", 0, "a")
-    yield* world.until("the remedy", () => /^Option 1: The flow keeps trying/.test(listSteps(process.flow())[0]))
-    yield* removeTopic(world.west, "dead_sales")
-    yield* world.until("the dead letter", () => world.read("dead.sales").length === 1)
-  }))
+itVirtual(
+  "a record whose dead-letter topic cannot be created waits for it, and the first remedy says so",
+  () =>
+    Effect.gen(function*() {
+      const world = yield* makeProcessWorld({ ...PROVIDED, "errors.deadletterqueue.topic.name": "dead.sales" })
+      const process = yield* world.start(() => Effect.fail("no"))
+      yield* world.until("the start", () => process.readiness().ready)
+      yield* removeTopic(world.west, "dead.sales")
+      world.west.createTopic("dead_sales")
+      world.append("sales", 0, "a")
+      yield* world.until("the remedy", () => listSteps(process.flow())[0].startsWith("Option 1: The flow keeps trying"))
+      yield* removeTopic(world.west, "dead_sales")
+      yield* world.until("the dead letter", () => world.read("dead.sales").length === 1)
+    })
+)

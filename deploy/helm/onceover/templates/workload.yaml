@@ -45,6 +45,10 @@ spec:
             {{- with .Values.livenessProbe }}{{ toYaml . | nindent 12 }}{{ end }}
           readinessProbe:
             httpGet: { path: /health/ready, port: http }
+            {{- if and (contains "transforms" (include "onceover.files" .)) (not (hasKey (.Values.readinessProbe | default dict) "initialDelaySeconds")) }}
+            # A new pod must have tried its transforms before a rolling update replaces the next one.
+            initialDelaySeconds: 45
+            {{- end }}
             {{- with .Values.readinessProbe }}{{ toYaml . | nindent 12 }}{{ end }}
           {{- include "onceover.container" . | nindent 10 }}
           volumeMounts: {{- include "onceover.volumeMounts" . | nindent 12 }}

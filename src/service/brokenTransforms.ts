@@ -1,0 +1,45 @@
+/**
+ * Finds the transforms that have failed on every call since this process loaded them. With a dead-letter topic or errors.tolerance,
+ * such a flow keeps running, so only this finding keeps a rolling update from replacing the healthy processes too.
+ */
+import { isDeepStrictEqual } from "node:util"
+import { adviseReload } from "../config/noFile.ts"
+import { aboutFlow, makeFinding } from "../flow/findings/finding.ts"
+import type { FlowState } from "../flow/status/flowState.ts"
+import { BROKEN_TRANSFORMS } from "../flow/status/transformCalls.ts"
+import type { FlowHandle } from "./flowHandle.ts"
+
+/** Many sites' flows have the same transform. If it works in one of them, the fault is in another one's records. */
+const worksInAnyFlow = (name: string, own: FlowHandle, all: ReadonlyArray<FlowHandle>): boolean => {
+  const findSpec = ({ flow }: FlowHandle) => flow.transforms.find((spec) => spec.name === name)
+  return all.some((one) => one.state.transformCalls.hasWorked(name) && isDeepStrictEqual(findSpec(one), findSpec(own)))
+}
+
+/**
+ * The cause is outside this process if the transform now fails in a process in which it has worked. If it has worked in none, only
+ * its request for a retry tells an outage from a fault in its code.
+ */
+const isOutageShared = (name: string, { peers, transformCalls }: FlowState): boolean => {
+  const failing = peers.failingTransforms.filter((one) => one.name === name)
+  const isEverywhere = failing.length + 1 === peers.processes?.length
+  return failing.some(({ hasWorked }) => hasWorked) || (isEverywhere && transformCalls.isFailureTemporary(name))
+}
+
+/** A flow that is not running has its own finding. */
+export const checkTransforms = (all: ReadonlyArray<FlowHandle>, path: string): void => {
+  const text = "If the transform or its settings have changed, roll that back. Otherwise restore the service that it " +
+    `calls, or correct it and ${adviseReload(path)}. The log has the errors, and the first call that succeeds ends this`
+  for (const handle of all) {
+    const { flow, state } = handle
+    const failing = state.state === "running" ? state.transformCalls.listFailing() : []
+    const broken = failing.filter(({ name }) => !worksInAnyFlow(name, handle, all) && !isOutageShared(name, state))
+    state.problems.report(
+      BROKEN_TRANSFORMS,
+      broken.map(({ name }) => {
+        const message =
+          `transform "${name}" has failed on every record since a process loaded it, so that one is not ready`
+        return makeFinding("transform-broken", aboutFlow(flow.name), message, { remedies: [{ text }] })
+      })
+    )
+  }
+}
