@@ -198,6 +198,7 @@ layer(Chromium.layer)("the page", (it) => {
       const audit = yield* text("section[aria-label='Flow audit to west']")
       assert.include(audit, "1 partition is blocked")
       assert.include(audit, "MESSAGE_TOO_LARGE")
+      assert.include(yield* text("footer"), "docs/reference/findings.md")
       assert.include(audit, "Effective guarantee: at-least-once (configured: exactly-once)")
       assert.include(audit, "may not write the transactional id")
       assert.include(yield* text("section[aria-label='Flow clicks to west']"), "connection refused")

@@ -423,7 +423,8 @@ export const renderStatus = (document: StatusDocument, detail: Detail = "full"):
     ...hasTable ? announceFlows(flows) : makeHeadlines(flows),
     escapeStrings(`${service.name} ${service.version}, up for ${number(uptimeSeconds)} s`)
   ]
-  const hint = pointToReference(detailed.flatMap(({ control, failover }) => [
+  const hint = pointToReference(detailed.flatMap(({ control, failover, summary }) => [
+    ...summary.causes,
     ...failover?.findings ?? [],
     ...control.flatMap(({ reasonDetails }) => reasonDetails)
   ]))

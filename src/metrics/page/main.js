@@ -55,7 +55,7 @@ const showFlows = (status) => {
   const isTabulated = status.flows.length > MAX_UNTABULATED
   if (isTabulated && cards.length === 0) table.show(status.flows, wallMs)
   setChildren(byId("flows"), !isTabulated ? cards : cards.length === 0 ? [table.node] : [back, ...cards])
-  byId("reference").hidden = detailed.every(({ failover }) => (failover?.findings.length ?? 0) === 0)
+  byId("reference").hidden = detailed.every(({ failover, summary }) => !failover?.findings[0] && !summary.causes[0])
 }
 
 /** @param {StatusInput} status */

@@ -223,7 +223,7 @@ describe("onceover status --watch", () => {
     const lines = drawn.replaceAll(/\u001b\[[HKJ]/g, "").split("\r\n")
     assert.lengthOf(lines, 10)
     assert.isAtMost(Math.max(...lines.map((line) => line.length)), 30)
-    assert.strictEqual(lines[8], "... 57 more lines; onceover st")
+    assert.strictEqual(lines[8], "... 59 more lines; onceover st")
     assert.strictEqual(lines[9], "")
   })
 
