@@ -11,7 +11,7 @@ import { EMPTY_CHAIN } from "../../mirror/transforms/chain.ts"
 import { nameBeforeRouting } from "../../mirror/transforms/routed.ts"
 import type { SourceBounds } from "./bounds.ts"
 import type { ComparedRange } from "./ranges.ts"
-import { findLowestStart } from "../../flow/state/starts.ts"
+import { findLowestStart, findStartOffsets } from "../../flow/state/starts.ts"
 import { mayReroute } from "../../config/transforms.ts"
 import { comparesContents } from "./repeatable.ts"
 import type { StoredHistory } from "../../flow/state/topicHistory.ts"
@@ -62,6 +62,9 @@ export const planSource = (
   // The comparison repeats what the flow does to a record, which includes adding the provenance header.
   const setsProvenance = needsProvenance(config, flow, clusters, topic.source) && !facts.deletedOrigins.has(topic)
   const recreated = history.followsDeletedTopic
+  const { records } = facts.history
+  const firstStart = findStartOffsets(records, topic.sourceId)[partition] ?? 0
+  const lowestStart = findLowestStart(records, { topic: topic.source, topicId: topic.sourceId, partition })
   return {
     topic: topic.source,
     topicId: topic.sourceId,
@@ -81,7 +84,7 @@ export const planSource = (
     isProgressUnknown: facts.bounds.isProgressUnknown,
     recreated,
     replay,
-    lowestStart: findLowestStart(facts.history.records, { topic: topic.source, topicId: topic.sourceId, partition }),
+    lowestStart,
     ...interpretConfigs(facts.configs.get(topic.source)),
     leaderEpoch: facts.metadata.get(topic.source)?.partitions[partition]?.leaderEpoch,
     isVerbatim: chain === null && request.mapIds === undefined && comparesContents(flow),
@@ -98,6 +101,9 @@ export const planSource = (
         ? [`compared from offset ${start}, where this direction began`]
         : start > 0
         ? [`the source's log starts at offset ${start}: deleted records are not compared`]
+        : []),
+      ...(lowestStart < firstStart
+        ? [`the flow started at source offset ${firstStart}, but a replay or refill has also mirrored earlier records`]
         : []),
       ...(recreated ? [`${topic.source} was recreated on the source: records of the old topic are not compared`] : [])
     ]

@@ -9,6 +9,8 @@ import { makeRecoveryWorld } from "../../commands/recoveryWorld.ts"
 import { type FlowWorld, makeFlowWorld } from "../../service/flowWorld.ts"
 import { removeTopic } from "../../service/removeTopic.ts"
 
+const EARLIER_RECORDS = "a replay or refill has also mirrored earlier records"
+
 const catchUp = Effect.fnUntraced(function*(world: FlowWorld, settings: Plain = {}, others: Array<Plain> = []) {
   yield* world.runAs(settings, { untilCaughtUp: true, others })
   assert.deepStrictEqual(world.lines.filter((line) => line.startsWith("failed")), [])
@@ -38,7 +40,7 @@ describe.each(["share", "consumer"])("the refill of a flow that starts late (%s)
           yield* world.catchUp
           assert.strictEqual(west.read("orders"), east.read("orders", 3))
         }
-        yield* run("verify")
+        assert.notInclude(JSON.stringify(yield* run("verify")), EARLIER_RECORDS)
         assert.strictEqual(west.unread("app", "orders"), "efg")
       }))
   }
@@ -77,6 +79,7 @@ describe.each(["share", "consumer"])("the refill of a flow that starts late (%s)
       west.remove("orders")
       yield* world.catchUp
       assert.strictEqual(west.read("orders"), "bcde")
+      assert.include(JSON.stringify(yield* run("verify")), `source offset 3, but ${EARLIER_RECORDS}`)
     }))
 
   itVirtual("ends the report of an earlier loss", () =>
