@@ -1,16 +1,12 @@
-/** The changelog's checks for the harm of earlier releases. A shell runs their commands as written, with Kafka's real tools. */
-import { Effect } from "effect"
-import { readFileSync, symlinkSync, writeFileSync } from "node:fs"
-import { join } from "node:path"
+/** The changelog's checks for the harm of 0.11.0 and earlier releases. */
+import { readFileSync, writeFileSync } from "node:fs"
 import { afterAll, assert, beforeAll, it } from "vitest"
-import { isPrintedCommand, listShellCommands } from "../../../scripts/docs/runbooks/page.ts"
-import { readPage } from "../../../scripts/docs/runbooks/reader.ts"
-import { openShell } from "../../../scripts/docs/runbooks/shell.ts"
+import { isPrintedCommand } from "../../../scripts/docs/runbooks/page.ts"
 import { withAdmin } from "../../kit/admin.ts"
 import { readTopics } from "../../kit/auditor.ts"
 import { type Config, untilStatus } from "../../kit/onceover.ts"
-import { projectRoot } from "../../kit/paths.ts"
 import { until } from "../../kit/until.ts"
+import { follow, type Installation } from "./changelog.ts"
 import {
   BROKEN_ORDER,
   CARD,
@@ -24,7 +20,6 @@ import {
   WAIT
 } from "./harmedSite.ts"
 
-const TOOLS = ["consumer-groups", "console-consumer", "reassign-partitions", "topics"]
 /** The time in the changelog, for which the reader writes another. */
 const EXAMPLE_TIME = /\d{4}-\d\d-\d\dT[\d:.]+Z/
 
@@ -38,36 +33,14 @@ afterAll(async () => {
   for (const stop of stops.toReversed()) await stop()
 })
 
-interface Operator {
-  /** Runs the section's next command, and returns its standard output. */
-  readonly runNext: (exitCode?: number) => Promise<string>
-  readonly run: (line: string, exitCode?: number) => Promise<string>
-}
-
-/** `steps` must run every command of the section. */
-const follow = (heading: string, steps: (operator: Operator) => Promise<void>): Promise<void> =>
-  Effect.runPromise(Effect.scoped(Effect.flatMap(openShell, (shell) =>
-    Effect.promise(async () => {
-      symlinkSync(site.service.configFile, join(shell.folder, "onceover.yaml"))
-      for (const tool of TOOLS) {
-        const script = `#!/bin/sh\nexec "${projectRoot}/scripts/kafka.sh" ${tool} "$@"\n`
-        writeFileSync(join(shell.folder, `bin/kafka-${tool}.sh`), script, { mode: 0o755 })
-      }
-      const commands = listShellCommands(readPage(`CHANGELOG.md#${heading}`)).map((line) =>
-        line.replace("west-1:9092", site.west.bootstrap).replace(EXAMPLE_TIME, site.indexerStoppedAt.toISOString())
-      )
-      const run = (line: string, exitCode = 0) =>
-        Effect.runPromise(Effect.scoped(Effect.flatMap(shell.start(line), (job) =>
-          Effect.promise(async () => {
-            assert.strictEqual(await job.exitCode, exitCode, shell.transcript)
-            return job.stdout
-          }))))
-      await steps({ run, runNext: (exitCode) => run(commands.shift()!, exitCode) })
-      assert.isEmpty(commands, "the section has commands that were not run")
-    }))))
+const onSite = (): Installation => ({
+  configFile: site.service.configFile,
+  adapt: (line) =>
+    line.replace("west-1:9092", site.west.bootstrap).replace(EXAMPLE_TIME, site.indexerStoppedAt.toISOString())
+})
 
 it("finds the copies with one replica, and adds replicas", () =>
-  follow("Copies with one replica", async ({ run, runNext }) => {
+  follow("Copies with one replica", onSite(), async ({ run, runNext }) => {
     const countReplicas = () =>
       withAdmin(site.west, async (admin) => {
         const { topics } = await admin.metadata({ topics: ["east.pages"], forceUpdate: true })
@@ -84,7 +57,7 @@ it("finds the copies with one replica, and adds replicas", () =>
   }))
 
 it.concurrent("finds the group that ran at both sites, which then reads what it has skipped", () =>
-  follow("A group that ran at both sites", async ({ runNext }) => {
+  follow("A group that ran at both sites", onSite(), async ({ runNext }) => {
     const { east, service } = site
     await produce(east, "pages", "latest")
     assert.deepStrictEqual(await runIndexer(site, "latest"), ["latest"])
@@ -102,7 +75,7 @@ it.concurrent("finds the group that ran at both sites, which then reads what it 
   }))
 
 it.concurrent("finds the aborted records, and replaces their copy", () =>
-  follow("Aborted records", async ({ run, runNext }) => {
+  follow("Aborted records", onSite(), async ({ run, runNext }) => {
     const report = await runNext(1)
     assert.match(report, /0 altered, 1 foreign/)
     assert.match(report, /foreign +target offset \d+/)
@@ -114,7 +87,7 @@ it.concurrent("finds the aborted records, and replaces their copy", () =>
   }))
 
 it.concurrent("finds the unmasked dead letters, and deletes them", () =>
-  follow("Unmasked dead letters", async ({ run, runNext }) => {
+  follow("Unmasked dead letters", onSite(), async ({ run, runNext }) => {
     assert.include(await runNext(), CARD)
 
     await runNext()
@@ -128,7 +101,7 @@ it.concurrent("finds the unmasked dead letters, and deletes them", () =>
   }))
 
 it.concurrent("finds the copies that a merged topic's retention has deleted, and replays them", () =>
-  follow("A merged topic's retention", async ({ runNext }) => {
+  follow("A merged topic's retention", onSite(), async ({ runNext }) => {
     assert.match(await runNext(1), /\b1 lost/)
 
     await runNext()
@@ -136,7 +109,7 @@ it.concurrent("finds the copies that a merged topic's retention has deleted, and
   }))
 
 it.concurrent("finds the ids from a hidden subject, and replaces their copy", () =>
-  follow("Schema ids from a hidden subject", async ({ run, runNext }) => {
+  follow("Schema ids from a hidden subject", onSite(), async ({ run, runNext }) => {
     const { eastRegistry, west, westRegistry } = site
     const readSchemas = async () =>
       (await readTopics(west, ["east.users"])).map(({ value }) =>
