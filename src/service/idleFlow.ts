@@ -2,8 +2,8 @@
  * Decides when a flow is idle, so that its periodic checks slow down (util/pace.ts). One service may run hundreds of flows over
  * metered links, and most of them have nothing to mirror at any moment.
  *
- * Only a flow with `failover.enabled: false` and a single process becomes idle. No standby depends on its checks, and no other process
- * could take over if a broker fell silent. Records are not delayed, because a fetch returns as soon as there is one. The lag is still
+ * Only a flow with `failover.enabled: false` becomes idle, because no standby depends on its checks. It detects failures as quickly as
+ * before, unless it has a single process. Records are not delayed, because a fetch returns as soon as there is one. The lag is still
  * polled before it grows stale, so an outage wakes the flow.
  */
 import { Clock, Effect } from "effect"
@@ -22,17 +22,17 @@ export const watchIdleness = Effect.gen(function*() {
   const { follower, leadership } = yield* Control
   const pace = yield* CurrentPace
   const isQuiet = (wallMs: number): boolean =>
-    leadership.isAlone() && source.problems().length + target.problems().length === 0 &&
+    !leadership.isOutOfTouch() && source.problems().length + target.problems().length === 0 &&
     state.partitions.values().every((at) => at.lag === 0 && !isLagStale(at, wallMs))
   const countRecords = (): number => state.mirrored + state.deadLettered + state.skipped
   let [records, quietChecks] = [countRecords(), 0]
   const wake = (): void => {
     quietChecks = 0
-    pace.setIdle(false)
+    pace.set("busy")
   }
   const check = Effect.map(Clock.currentTimeMillis, (wallMs) => {
     if (countRecords() !== records || !isQuiet(wallMs)) wake()
-    else if (++quietChecks >= QUIET_CHECKS) pace.setIdle(true)
+    else if (++quietChecks >= QUIET_CHECKS) pace.set(leadership.isAlone() ? "idle-alone" : "idle")
     records = countRecords()
     pace.tick()
   })

@@ -22,7 +22,7 @@ import type { FlowClusters } from "../flow/connect.ts"
 import type { Election } from "../flow/control/leader.ts"
 import { type AnnouncedReach, type FlowProcess, listProcesses } from "../flow/control/otherProcesses.ts"
 import { type FlowReach, UNKNOWN_REACH, type UnreachedBroker } from "../flow/status/reach.ts"
-import { rest } from "../util/pace.ts"
+import { restIfAlone } from "../util/pace.ts"
 
 const ENDS = ["source", "target"] as const
 
@@ -281,7 +281,7 @@ export class StepAside {
       if (!this.isAside()) yield* this.#own.unreached.length > 0 ? this.#stepAsideIfConfirmed : this.#confirmOthers
       if (this.isAside()) yield* this.#returnIfDue
       publish()
-      yield* Effect.raceFirst(changed, rest(TICK_MS))
+      yield* Effect.raceFirst(changed, restIfAlone(TICK_MS))
     })
     return Effect.raceFirst(Effect.forever(decide), this.#watchOthers).pipe(
       Effect.ensuring(Effect.sync(() => this.#options.onChange(UNKNOWN_REACH)))

@@ -58,7 +58,7 @@ export const shareRefresh = (
   return Effect.gen(function*() {
     const atMs = yield* nowMs
     const topics = yield* describeTopics
-    if (topics === last?.topics && atMs - last.atMs < (yield* CurrentPace).stretch(MAX_SKIPPED_MS)) return false
+    if (topics === last?.topics && atMs - last.atMs < (yield* CurrentPace).stretchRest(MAX_SKIPPED_MS)) return false
     last = null
     const hasOtherNames = yield* refresh
     if (topics !== null) last = { atMs, topics }

@@ -288,7 +288,7 @@ class Member implements Election {
         if (next === "wait") yield* Effect.sleep(RETRY_MS)
         else if (next === "alone") yield* Effect.sleep(SLOW_RETRY_MS)
         else if (next === "heartbeat" && !this.#mustRejoin) {
-          const intervalMs = this.#chooseHeartbeatIntervalMs((yield* CurrentPace).isIdle)
+          const intervalMs = this.#chooseHeartbeatIntervalMs((yield* CurrentPace).isIdleAlone)
           yield* Effect.timeoutOption(this.#rejoinRequested.next, intervalMs)
         }
         if (this.#mustResign) yield* this.#leaveGroup

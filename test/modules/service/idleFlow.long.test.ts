@@ -65,6 +65,21 @@ describe.each(["share", "consumer"])("an idle flow in %s mode", (mode) => {
       assert.deepStrictEqual(world.values("east.sales"), ["a", "b"])
     }))
 
+  itVirtual(
+    "probes a silent broker within seconds while a second process could take over",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* startIdle(flow)
+        yield* world.run
+        yield* Effect.sleep(SETTLE)
+        const purposes: Array<string> = []
+        world.east.faults(({ purpose }) => (purposes.push(purpose), { kind: "loseRequest", then: "silence" }))
+        yield* Effect.sleep("3 seconds")
+        world.east.faults(() => null)
+        assert.include(purposes, "probe")
+      })
+  )
+
   itVirtual("reports a source gap, and mirrors the records after it", () =>
     Effect.gen(function*() {
       const world = yield* startIdle({ ...flow, "on.source.gap": "continue" })
@@ -120,14 +135,21 @@ itVirtual("an idle flow obeys a pause", () =>
     assert.deepStrictEqual(world.values("east.sales"), ["a"])
   }))
 
-itVirtual("a flow is not idle while a second process could take over", () =>
-  Effect.gen(function*() {
-    const world = yield* startIdle()
-    const alone = yield* listRequests(world)
-    yield* world.run
-    yield* Effect.sleep(SETTLE)
-    assert.isAbove((yield* listRequests(world)).length, 4 * alone.length)
-  }))
+itVirtual(
+  "each of two processes of an idle flow checks the topics as seldom as a single one",
+  () =>
+    Effect.gen(function*() {
+      const world = yield* startIdle()
+      const countChecks = Effect.map(
+        listRequests(world),
+        (all) => all.filter(({ apiName }) => ["DescribeConfigs", "ListOffsets", "Metadata"].includes(apiName)).length
+      )
+      const alone = yield* countChecks
+      yield* world.run
+      yield* Effect.sleep(SETTLE)
+      assert.isAtMost(yield* countChecks, 2 * alone)
+    })
+)
 
 itVirtual(
   "flows list a cluster's topics once for all of them, whether they are idle or busy",

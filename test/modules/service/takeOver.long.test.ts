@@ -33,6 +33,19 @@ describe.each(["share", "consumer"])("in %s mode, records keep arriving once and
     assert.strictEqual(frozen.countTransactions("fenced"), 0)
   })
 
+  it("as soon after the leader of an idle flow is frozen", async () => {
+    const measureDelayMs = async (settings: Plain): Promise<number> => {
+      const { leader, world } = await startTwo({ ...flow, ...settings })
+      await world.passWithoutRecords(60_000)
+      const faultAtMs = world.nowMs()
+      leader.gate.close()
+      await world.untilExact()
+      return world.nowMs() - faultAtMs
+    }
+    // The heartbeats of the two runs are not in step.
+    assert.isAtMost(await measureDelayMs({ "failover.enabled": false }), await measureDelayMs({}) + 1_500)
+  })
+
   it("when the only process restarts, even if the election does not complete", async () => {
     const world = makeTakeOverWorld(flow)
     await (await world.start("a")).freeze()

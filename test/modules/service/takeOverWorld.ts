@@ -43,11 +43,13 @@ export const makeTakeOverWorld = (flow: Plain = {}) => {
   })
 
   const sent: Array<string> = []
+  let isFeeding = true
   const feed = (): void => {
+    loop.after(1_000, feed)
+    if (!isFeeding) return
     const value = String(sent.length)
     sent.push(value)
     for (const partition of PARTITIONS) east.append("orders", partition, [{ value }])
-    loop.after(1_000, feed)
   }
   feed()
 
@@ -136,6 +138,12 @@ export const makeTakeOverWorld = (flow: Plain = {}) => {
     start,
     pass,
     until,
+    nowMs: () => loop.nowMs,
+    passWithoutRecords: async (ms: number): Promise<void> => {
+      isFeeding = false
+      await pass(ms)
+      isFeeding = true
+    },
     countLines: (text: string): number => lines.filter((line) => line.includes(text)).length,
     /** Waits for the next record, and checks that each partition has every record once and in order. */
     untilExact: async (): Promise<void> => {

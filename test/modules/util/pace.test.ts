@@ -5,7 +5,7 @@ import { Pace, PACE_TICK_MS } from "../../../src/util/pace.ts"
 
 const startRest = Effect.fnUntraced(function*(intervalMs: number) {
   const pace = new Pace()
-  pace.setIdle(true)
+  pace.set("idle-alone")
   const fiber = yield* Effect.forkChild(pace.rest(intervalMs), { startImmediately: true })
   return { pace, hasEnded: () => fiber.pollUnsafe() !== undefined }
 })
@@ -26,7 +26,7 @@ describe("the rest of an idle flow", () => {
     Effect.gen(function*() {
       const [short, long] = [yield* startRest(1_000), yield* startRest(5_000)]
       yield* TestClock.adjust(2_000)
-      for (const { pace } of [short, long]) pace.setIdle(false)
+      for (const { pace } of [short, long]) pace.set("busy")
       assert.isTrue(short.hasEnded())
       yield* TestClock.adjust(2_999)
       assert.isFalse(long.hasEnded())

@@ -250,7 +250,7 @@ const fetchOnce = (
       Effect.flatMap((response) => applyAll(shared, session, requested, response, maxBytes / Math.max(1, lagging))),
       Effect.map((bytes) => {
         // The next fetch leaves out the partitions that have just had records, so it must not be a long one.
-        if (bytes > 0) pace.setIdle(false)
+        if (bytes > 0) pace.set("busy")
         return bytes
       }),
       Effect.catch(Effect.fnUntraced(function*(error) {

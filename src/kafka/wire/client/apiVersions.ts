@@ -59,6 +59,10 @@ const send = Effect.fnUntraced(
   (sending, link) => Effect.tapError(sending, (error) => Effect.sync(() => link.fail(error)))
 )
 
+/** Succeeds if the broker responds. Version 0 has the smallest response. */
+export const ping = (link: ConnectionPort, timeoutMs: number): Effect.Effect<unknown, WireError> =>
+  send(link, 0, timeoutMs)
+
 /** Sends ApiVersions, falling back to an older version if necessary. */
 export const requestApiVersions = (
   link: ConnectionPort,

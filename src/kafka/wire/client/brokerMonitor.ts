@@ -10,7 +10,7 @@ import { examineBroker, reachBroker } from "./brokerProbes.ts"
 import { type ClientState, toBrokerAddress } from "./clientState.ts"
 import { fetchBrokersFrom } from "./metadataRequests.ts"
 import { chooseCompared } from "./staleBrokers.ts"
-import { rest } from "../../../util/pace.ts"
+import { restIfAlone } from "../../../util/pace.ts"
 
 const BROKER_LIST_INTERVAL_MS = 5_000
 
@@ -68,14 +68,14 @@ export const monitorBrokers = Effect.fnUntraced(function*(client: ClientState) {
   let isLate = false
   while (true) {
     // An examination that has outlasted a rest is waiting for a broker, whose silence is counted in checks.
-    yield* isLate ? Effect.sleep(CHECK_INTERVAL_MS) : rest(CHECK_INTERVAL_MS)
+    yield* isLate ? Effect.sleep(CHECK_INTERVAL_MS) : restIfAlone(CHECK_INTERVAL_MS)
     isLate = (yield* FiberMap.size(examinations)) > 0
     const addresses = listBrokerAddresses(client).map(showHostPort)
     for (const [address] of [...examinations]) {
       if (!addresses.includes(address)) yield* FiberMap.remove(examinations, address)
     }
     if (client.pace.isIdle) client.cache.dropUnused()
-    const due = health.check(addresses, client.pace.isIdle)
+    const due = health.check(addresses, client.pace.isIdleAlone)
     if (due.size > 0) yield* examine((address) => due.has(address))
   }
 }, Effect.scoped)
@@ -83,7 +83,7 @@ export const monitorBrokers = Effect.fnUntraced(function*(client: ClientState) {
 /** A stale leader returns no error, only no new records. So the brokers take turns to list the cluster's brokers. */
 export const watchBrokerList = Effect.fnUntraced(function*(client: ClientState): Effect.fn.Return<never> {
   for (let round = 0;; round++) {
-    yield* rest(BROKER_LIST_INTERVAL_MS)
+    yield* restIfAlone(BROKER_LIST_INTERVAL_MS)
     const { cache: { brokers }, health } = client
     const nodes = chooseCompared(client, brokers.values()).filter((node) => !health.isSuspect(showHostPort(node)))
     const node = nodes[round % nodes.length]

@@ -284,7 +284,7 @@ export const makeBrokerPool = Effect.fnUntraced(function*(
       retiring.delete(ready)
       yield* close(ready)
     }
-    const maxIdleMs = (yield* CurrentPace).isIdle ? Math.min(config.idleMs, IDLE_FLOW_MAX_IDLE_MS) : config.idleMs
+    const maxIdleMs = (yield* CurrentPace).isIdleAlone ? Math.min(config.idleMs, IDLE_FLOW_MAX_IDLE_MS) : config.idleMs
     for (const [key, slot] of [...slots]) {
       const ready = slot.ready
       if (ready === null) continue

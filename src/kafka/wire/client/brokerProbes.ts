@@ -11,7 +11,7 @@ import { ConnectionError } from "../errors.ts"
 import type { ConnectionPort } from "./connection.ts"
 import { nowMs } from "../retry.ts"
 import { showHostPort } from "../settings.ts"
-import { requestApiVersions } from "./apiVersions.ts"
+import { ping } from "./apiVersions.ts"
 import type { BrokerAddress } from "./brokerPool.ts"
 import type { ClientState } from "./clientState.ts"
 import { PROBE } from "./connectionKeys.ts"
@@ -43,7 +43,7 @@ const sendProbe = Effect.fnUntraced(function*(
     return connection.failure._tag === "ConnectionError" && connection.failure.kind === "timeout" ? "lost" : "rejected"
   }
   const timeoutMs = Math.max(config.requestTimeoutMs, health.graceMs)
-  const response = yield* Effect.result(requestApiVersions(connection.success.link, timeoutMs))
+  const response = yield* Effect.result(ping(connection.success.link, timeoutMs))
   if (response._tag === "Success") health.recordResponse(address)
   else if (health.isSuspect(address)) health.recordFailure(address, response.failure)
   return response._tag === "Success" ? "responded" : "lost"

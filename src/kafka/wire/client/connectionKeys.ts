@@ -32,6 +32,6 @@ export const isControlPurpose = (purpose: string): boolean =>
 
 export const purposeOf = ({ key }: { readonly key: number }, { purpose }: RequestOptions, pace: Pace): string => {
   // Nothing delays the polls of an idle flow, so they need no connections of their own.
-  if (pace.isIdle && key === listOffsets.key) return CONTROL
+  if (pace.isIdleAlone && key === listOffsets.key) return CONTROL
   return purpose ?? (SLOW_KEYS.has(key) ? SLOW : CONTROL)
 }

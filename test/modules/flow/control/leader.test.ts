@@ -184,7 +184,7 @@ describe("the leader of a flow's control tasks", () => {
     Effect.scoped(Effect.gen(function*() {
       const cluster = yield* (yield* makeEmbedded({})).cluster("a")
       const pace = new Pace()
-      pace.setIdle(true)
+      pace.set("idle-alone")
       const lines: Array<string> = []
       const member = yield* makeLeadership({
         cluster: {
