@@ -344,14 +344,10 @@ const reload = Effect.fnUntraced(
     }
     inheritIdentities(config, next)
     // A reverse flow stops and starts with its flow.
-    const changed = new Set(
-      flows.flatMap(({ handle: { flow, state } }) =>
-        flow.reverses !== undefined ||
-          (state.state !== "failed" && isFlowUnchanged(config, next, flow.name, state.listSourceTopics()))
-          ? []
-          : [flow.name]
-      )
-    )
+    const needsRestart = ({ handle: { flow, state } }: StartedFlow): boolean =>
+      state.state === "failed" ||
+      (flow.reverses === undefined && !isFlowUnchanged(config, next, flow.name, state.listSourceTopics()))
+    const changed = new Set(flows.filter(needsRestart).map(({ handle: { flow } }) => (flow.reverses ?? flow).name))
     const outdated = flows.filter(({ handle: { flow } }) => changed.has((flow.reverses ?? flow).name))
     const kept = new Map(flows.filter((one) => !outdated.includes(one)).map((one) => [one.handle.flow.name, one]))
     // The service counts as started from now on, so a flow whose first start fails goes on retrying even if it is the only one left.

@@ -7,6 +7,7 @@ import { setFlagsFromString } from "node:v8"
 import { runInNewContext } from "node:vm"
 import { inheritIdentities, rememberCluster } from "../../../src/config/sameCluster.ts"
 import type { ResolvedConfig } from "../../../src/config/types.ts"
+import { FlowStopped } from "../../../src/flow/errors.ts"
 import { prometheusText } from "../../../src/metrics/text.ts"
 import { followFile, isFlowUnchanged } from "../../../src/service/reload.ts"
 import { type RunFlow, startService } from "../../../src/service/service.ts"
@@ -30,15 +31,21 @@ const configOf = (flows: ReadonlyArray<Plain>, top: Plain = {}): Effect.Effect<R
     return config
   })
 
-/** A flow with `tasks.max: 9` fails to start, and the start of one with `tasks.max: 8` never ends. */
+/**
+ * A flow with `tasks.max: 9` fails to start, and the start of one with `tasks.max: 8` never ends. One with `tasks.max: 7` has a
+ * reverse flow, whose first run stops permanently.
+ */
 const start = Effect.fnUntraced(function*(flows: ReadonlyArray<Plain>) {
   const events: Array<string> = []
   const lines: Array<string> = []
   const flowStates = new Map<string, WeakRef<object>>()
-  const run: RunFlow = (_, { flow: { name, tasksMax }, started, state, stopping }) =>
+  let reverseRuns = 0
+  const run: RunFlow = (_, { flow: { name, reverses, tasksMax }, started, startReverseFlow, state, stopping }) =>
     Effect.gen(function*() {
       if (tasksMax === 9) return yield* new ProducerRefused({ what: "no route" })
       if (tasksMax === 8) return yield* Effect.never
+      if (reverses !== undefined && reverseRuns++ === 0) return yield* new FlowStopped({ what: "no codec" })
+      if (reverses === undefined && tasksMax === 7) yield* startReverseFlow
       events.push(`start ${name}`)
       flowStates.set(name, new WeakRef(state))
       state.setState("running", null, 0)
@@ -112,6 +119,14 @@ describe("a reload", () => {
       yield* reload([failing])
       yield* TestClock.adjust("10 seconds")
       assert.deepStrictEqual(yield* reload([flow("b")]), ["b running"])
+    }))
+
+  it.effect("restarts a reverse flow that has failed", () =>
+    Effect.gen(function*() {
+      const reversed = flow("a", { "tasks.max": 7, "replication.policy": "identity" })
+      const { lines, reload } = yield* start([reversed])
+      assert.isTrue(lines.some((line) => line.includes("no codec")))
+      assert.deepStrictEqual(yield* reload([reversed]), ["a running", "a.reverse running"])
     }))
 
   it.effect("does not wait for a flow's first start", () =>
