@@ -359,6 +359,19 @@ tests:
     promql_expr_test:
       - { expr: 'ALERTS{alertstate="firing"}', eval_time: 85m, exp_samples: [{ labels: 'ALERTS{alertstate="firing",alertname="OnceoverCentreDown",cluster="centre",job="o",severity="critical"}', value: 1 }] }
 
+  - name: the source of a promoted flow that had prepared no failover raises no alert
+    interval: 1m
+    input_series:
+      - { series: 'onceover_build_info{job="o",instance="a"}', values: "1x120" }
+      - { series: 'onceover_flow_running{job="o",flow="f"}', values: "1x120" }
+      - { series: 'onceover_topic_state{job="o",flow="f",topic="t",state="promoted"}', values: "1x120" }
+      - { series: 'onceover_cluster_is_site{job="o",flow="f",cluster="east"}', values: "0x120" }
+      - { series: 'onceover_cluster_is_site{job="o",flow="f",cluster="west"}', values: "0x120" }
+      - { series: 'onceover_cluster_down{job="o",flow="f",cluster="east",role="source"}', values: "0x9 1x110" }
+      - { series: 'onceover_cluster_down{job="o",flow="f",cluster="west",role="target"}', values: "0x120" }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertname="OnceoverCentreDown"}', eval_time: 85m, exp_samples: [] }
+
   - name: a finding of a flow without a failover raises an alert that speaks of none
     interval: 1m
     input_series:

@@ -92,7 +92,10 @@ groups:
 
       - alert: OnceoverCentreDown
         expr: |
-          group by (job, cluster) (onceover:outage and on (job, flow, cluster) onceover:site == 0)
+          group by (job, cluster) (
+            onceover:outage and on (job, flow, cluster) onceover:site == 0
+              unless on (flow, role) (onceover:outage{role="source"} and on (flow) last_over_time(onceover:promoted[1h]) == 1)
+          )
             unless on (job, cluster) ALERTS{alertname=~"OnceoverSourceDown|OnceoverTargetDown"}
         labels: { severity: critical }
         annotations:
