@@ -30,6 +30,13 @@ it("a process's report keeps its bytes", () => {
   assert.deepStrictEqual(ProcessReportRecord.get(new Map([[KEY, VALUE]]), ["p"]), REPORT)
 })
 
+it("a report of failing transforms keeps its bytes", () => {
+  const report = { causes: [], leftOut: [], failingTransforms: [{ name: "tier", hasWorked: false }] }
+  const value = `{"causes":[],"leftOut":[],"failingTransforms":[{"name":"tier","hasWorked":false}]}`
+  assert.deepStrictEqual(ProcessReportRecord.make(["p"], report), [KEY, value])
+  assert.deepStrictEqual(ProcessReportRecord.get(new Map([[KEY, value]]), ["p"]), report)
+})
+
 const toCause = (owner: string, shownAs: string, more = "") =>
   `{"owner":{"name":"${owner}","shownAs":"${shownAs}"},${more}"sinceMs":5,` +
   `"described":[{"message":"m","remedies":[]}],"named":[],"omitted":0}`

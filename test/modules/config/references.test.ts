@@ -61,10 +61,12 @@ describe("${env:NAME} and ${file:PATH:KEY}", () => {
           transforms: ["route"],
           "transforms.route.type": "RegexRouter",
           "transforms.route.regex": "(?<name>.*)",
-          "transforms.route.replacement": "${name}-$${env:X}-$1"
+          "transforms.route.replacement": "${name}-$1",
+          "group.id": "$${env:X}"
         })
       )
-      assert.strictEqual(flow.transforms[0]?.params.get("replacement"), "${name}-${env:X}-$1")
+      assert.strictEqual(flow.transforms[0]?.params.get("replacement"), "${name}-$1")
+      assert.strictEqual(flow.groupId, "${env:X}")
     }))
 
   const missing: ReadonlyArray<readonly [value: string, line: string]> = [
