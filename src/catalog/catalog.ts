@@ -50,7 +50,11 @@ export const isAboutService = (code: string): boolean => {
   return kind === "service" || kind === "stall"
 }
 
-export const stallsTopic = ({ code }: { readonly code: string }): boolean => findDefinition(code)?.stallsTopic === true
+/** Whether the finding is the failover check's report that a topic does not advance. */
+export const isTopicStall = ({ code }: { readonly code: string }): boolean => {
+  const { kind, stallsTopic = false } = findDefinition(code) ?? {}
+  return stallsTopic && kind === "stall"
+}
 
 export const endsWithRefresh = ({ code }: { readonly code: FindingCode }): boolean =>
   CATALOG[code].endsWithRefresh === true

@@ -112,7 +112,7 @@ interface StatusTraits {
   readonly showsDenial?: true
   /** While it lasts, groups are not known to be synced. */
   readonly stopsSync?: true
-  /** It causes the findings with these codes. */
+  /** It causes the findings with these codes or links (symptoms.ts). Those must not have a higher `precedence`. */
   readonly explains?: ReadonlyArray<string>
   /** Its findings share a headline only if one task has reported them, or only if they have the same error. */
   readonly groupedBy?: "reporter" | "error"

@@ -46,7 +46,9 @@ export const FindingCause = Schema.Struct({
   /** When the source last showed the topic or group to the mirror, in ISO 8601. */
   lastSeenAt: Schema.optionalKey(Schema.String),
   /** The task whose own problem explains this one. */
-  task: Schema.optionalKey(Schema.String)
+  task: Schema.optionalKey(Schema.String),
+  /** The first topic in which a group has the problem. */
+  topic: Schema.optionalKey(Schema.String)
 })
 export type FindingCause = typeof FindingCause.Type
 

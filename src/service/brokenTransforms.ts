@@ -5,6 +5,7 @@
 import { isDeepStrictEqual } from "node:util"
 import { adviseReload } from "../config/noFile.ts"
 import { aboutFlow, makeFinding } from "../flow/findings/finding.ts"
+import { inOrder } from "../flow/findings/remedy.ts"
 import type { FlowState } from "../flow/status/flowState.ts"
 import { BROKEN_TRANSFORMS } from "../flow/status/transformCalls.ts"
 import type { FlowHandle } from "./flowHandle.ts"
@@ -25,6 +26,9 @@ const isOutageShared = (name: string, { peers, transformCalls }: FlowState): boo
   return failing.some(({ hasWorked }) => hasWorked) || (isEverywhere && transformCalls.isFailureTemporary(name))
 }
 
+/** A restart or a reload also ends the finding records-failing, which has the command for each topic. */
+const REPLAY_DEAD_LETTERS = { text: "Then mirror the dead-lettered records of each topic with replay --dead-letters" }
+
 /** A flow that is not running has its own finding. */
 export const checkTransforms = (all: ReadonlyArray<FlowHandle>, path: string): void => {
   const text = "If the transform or its settings have changed, roll that back. Otherwise restore the service that it " +
@@ -33,12 +37,13 @@ export const checkTransforms = (all: ReadonlyArray<FlowHandle>, path: string): v
     const { flow, state } = handle
     const failing = state.state === "running" ? state.transformCalls.listFailing() : []
     const broken = failing.filter(({ name }) => !worksInAnyFlow(name, handle, all) && !isOutageShared(name, state))
+    const remedies = inOrder({ text }, ...flow.deadLetter ? [REPLAY_DEAD_LETTERS] : [])
     state.problems.report(
       BROKEN_TRANSFORMS,
       broken.map(({ name }) => {
         const message =
           `transform "${name}" has failed on every record since a process loaded it, so that one is not ready`
-        return makeFinding("transform-broken", aboutFlow(flow.name), message, { remedies: [{ text }] })
+        return makeFinding("transform-broken", aboutFlow(flow.name), message, { remedies })
       })
     )
   }

@@ -1,4 +1,5 @@
 /** The flow's periodic tasks that sync topic configs, ACLs and deletions. Only the leader process runs them. */
+import { ACLS_TASK, CONFIGS_TASK } from "../flow/status/taskAges.ts"
 import { Effect } from "effect"
 import { isDenied } from "../kafka/wire/denied.ts"
 import { copiesAll } from "../sync/acls/aclState.ts"
@@ -86,7 +87,7 @@ const makeConfigTask = (parts: ControlParts): ControlTask => {
     return { ...general, problems: [...general.problems, ...report.held] }
   })
   return {
-    name: "settings",
+    name: CONFIGS_TASK,
     intervalMs: flow.control.syncSettingsIntervalMs,
     pass: forgetAfterSync(controlLog, CONFIG_APIS, syncManaged(parts, "topic configs", sync))
   }
@@ -108,7 +109,7 @@ const makeAclTask = (parts: ControlParts): ControlTask => {
       }))
     )
   const pass = forgetAfterSync(controlLog, ACL_APIS, syncManaged(parts, "ACLs", sync))
-  return { name: "acls", intervalMs: flow.control.syncAclsIntervalMs, pass }
+  return { name: ACLS_TASK, intervalMs: flow.control.syncAclsIntervalMs, pass }
 }
 
 /** Also runs without the ACL sync. */

@@ -52,6 +52,7 @@ export const ACCESS_FINDINGS = {
     ...APPLICATION,
     severity: "risk",
     accept: { flag: true, file: false },
+    precedence: -1,
     headline: ({ target }) => `"${target}" lacks ACLs that the flow copies`,
     remedy: "Keep the flow running, and fix what its task \"acls\" reports",
     about:

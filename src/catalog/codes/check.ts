@@ -67,6 +67,7 @@ export const CHECK_FINDINGS = {
     ...RUN,
     severity: "risk",
     headline: () => "another process runs the flow with different settings",
+    remedy: "Give every process of the flow the same file, and restart it or send it SIGHUP",
     about: "Another process runs this flow with different settings. That is normal only during a rolling change."
   },
   "source-recreated": {
@@ -107,7 +108,6 @@ export const CHECK_FINDINGS = {
   "protection-incomplete": {
     ...RUN,
     severity: "risk",
-    follows: ["source", "target"],
     headline: ({ target }) => `access to a topic on "${target}" is wider or narrower than on the source`,
     about:
       "On [a target that is open by default](mirrored.md#a-target-that-is-open-by-default), more or fewer principals could use a topic of the flow than the source allows. The message says why, and what to do. If the mirror cannot create the ACL that closes a topic, a new copy gets no records, and a flow that would have to create its dead-letter topic does not start. Brokers reveal that `allow.everyone.if.no.acl.found` is set, but not its value, so onceover has to assume `true` if the mirror is a super user. A closed copy therefore opens only while the source denies the mirror something on a topic or the cluster, and otherwise `check` prints the command. A mirror with ALL on every topic and group needs DESCRIBE on the cluster, because it cannot otherwise distinguish its grants from an open cluster."
@@ -137,6 +137,8 @@ export const CHECK_FINDINGS = {
   "mask-hides-nothing": {
     ...RUN,
     severity: "problem",
+    precedence: 4,
+    explains: ["partition-blocked", "partition-stalled"],
     headline: ({ topics }) => `a mask would hide nothing in ${topics}`,
     about:
       "The flow does not mirror a topic, because a mask would hide nothing in it. Its predicate does not select the topic or its records, or none of its `fields` has occurred there yet. A `TopicNameMatches` sees the target's name, and must match some topic of the flow. The flow tries the topic's oldest and newest 10,000 records, and then new ones. It stores the first match, so a field may be optional. Correct the mask, or [exempt the topic](transforms.md#whether-a-mask-matches)."
@@ -151,7 +153,8 @@ export const CHECK_FINDINGS = {
   "schemas-unusable": {
     ...RUN,
     severity: "problem",
-    follows: ["source", "target"],
+    explains: ["partition-blocked"],
+    precedence: 4,
     headline: ({ target }) => `schemas cannot be copied to "${target}"`,
     about: "The flow could not use a schema registry in the way that `schemas.mode` requires."
   },

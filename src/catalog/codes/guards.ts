@@ -187,6 +187,7 @@ export const GUARD_FINDINGS = {
   "topic-not-selected": {
     ...RUN,
     headline: () => "the file names a topic that the flow cannot mirror",
+    remedy: "Correct the entry in topics, or grant the mirror's principal DESCRIBE on the topic",
     severity: "problem",
     about:
       "`topics` names a topic that is missing, denied to the mirror, internal or excluded by default, or it matches nothing at all. The flow runs, but `run --until-caught-up` and `verify` fail. Correct the entry, or grant DESCRIBE on the topic."

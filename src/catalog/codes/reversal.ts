@@ -40,6 +40,8 @@ export const REVERSAL_FINDINGS = {
     lacks: "possibly",
     severity: "risk",
     accept: { flag: true, file: "missing-records" },
+    explains: ["group-split"],
+    precedence: 1,
     headline: ({ is, target, topics }) => `${topics} ${is} not mirrored to "${target}"`,
     remedy: "Run reverse with --topic for it",
     about:

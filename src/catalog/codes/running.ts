@@ -14,7 +14,7 @@ export const RUNNING_FINDINGS = {
   "flow-not-running": {
     ...RUNNING,
     severity: "problem",
-    explains: ["lag-unknown", "control-topic-unusable"],
+    explains: ["lag-unknown", "control-topic-unusable", "processes-unknown"],
     precedence: 5,
     headline: ({ state }) => `the flow ${state === "stopped" ? "has" : "is"} ${state}`,
     about:
@@ -27,6 +27,7 @@ export const RUNNING_FINDINGS = {
     stallsTopic: true,
     groupedBy: "reporter",
     precedence: 4,
+    explains: ["target-topic-missing"],
     headline: ({ names, process }) => `the flow is blocked in ${process}${names}`,
     about: "A process cannot mirror some or all topics. The message says what it waits for. It keeps trying."
   },
@@ -37,6 +38,7 @@ export const RUNNING_FINDINGS = {
     stallsTopic: true,
     groupedBy: "error",
     precedence: 3,
+    explains: ["lag-unknown", "offsets-unequal"],
     headline: ({ countAs, names }) => `${countAs("partition is", "partitions are")} blocked${names}`,
     about:
       "The flow cannot mirror the next record of a partition, and continues in the others. The message gives the offset, the error and its remedy."
@@ -71,6 +73,8 @@ export const RUNNING_FINDINGS = {
   "flow-lagging": {
     ...RUNNING,
     severity: "risk",
+    stallsTopic: true,
+    precedence: 1,
     headline: ({ names }) => `the flow is more than a minute behind${names}`,
     about:
       "The oldest waiting record is over a minute old. If the lag does not shrink, [tune the flow](../guides/troubleshooting.md#tuning)."
@@ -78,6 +82,7 @@ export const RUNNING_FINDINGS = {
   "source-transaction-open": {
     ...RUNNING,
     severity: "risk",
+    follows: [],
     headline: ({ names, source }) => `a transaction stays open on "${source}"${names}`,
     about: "The flow waits at an open transaction on the source. Check its producer, or abort it."
   },
@@ -109,7 +114,6 @@ export const RUNNING_FINDINGS = {
     ...RUNNING,
     severity: "risk",
     follows: ["target"],
-    explains: ["control-topic-unusable"],
     headline: () => "the state of the flow's other processes is unknown",
     about:
       "This process cannot read what the others report. Read the status of each, and check its connection to the target."

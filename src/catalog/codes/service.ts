@@ -68,6 +68,8 @@ export const SERVICE_FINDINGS = {
     accept: { flag: false, file: false },
     follows: ["target"],
     stopsSync: true,
+    explains: ["partition-stalled", "processes-unknown", "step-failed", "sync-stalled", "task-failed"],
+    precedence: 1,
     headline: ({ target }) => `the flow's control topic on "${target}" cannot be used`,
     remedy: "Check the target's brokers, the mirror's ACLs on that topic, and this host's clock. The flow keeps trying",
     about:

@@ -47,6 +47,7 @@ export const TOPIC_FINDINGS = {
     ...DAMAGE,
     severity: "problem",
     accept: { flag: true, file: "missing-records" },
+    explains: ["task groups", "unread-records"],
     headline: ({ target, topics }) => `the copy of ${topics} on "${target}" lacks its earlier records`,
     remedy: KEEP_COPY,
     about:
@@ -66,6 +67,7 @@ export const TOPIC_FINDINGS = {
     lacks: "some",
     severity: "problem",
     accept: { flag: true, file: "missing-records" },
+    explains: ["unread-records"],
     headline: ({ target, topics }) => `"${target}" has deleted records of ${topics}`,
     remedy: KEEP_COPY,
     about:
@@ -134,6 +136,8 @@ export const TOPIC_FINDINGS = {
     ...STATE,
     severity: "problem",
     accept: { flag: false, file: "missing-records" },
+    precedence: 4,
+    explains: ["partition-blocked", "partition-stalled"],
     headline: ({ source, topics }) => `"${source}" has lost unmirrored records of ${topics}`,
     remedy: "To accept the loss, start the flow once with on.source.gap: continue",
     about:
@@ -155,6 +159,8 @@ export const TOPIC_FINDINGS = {
       `"${source}" has ${records} of ${subjects} that never reached "${target}"`,
       `If a producer still writes to "${source}", stop it`
     ],
+    explains: ["producers-active"],
+    precedence: 1,
     headline: ({ records, source, target, topics }) =>
       `"${source}" has ${records} of ${topics} that never reached "${target}"`,
     remedy: "Stop the producers on the old primary, and then run reverse with --stranded mirror",
@@ -168,6 +174,7 @@ export const TOPIC_FINDINGS = {
     accept: { flag: true, file: "missing-records" },
     followsDenial: true,
     showsDenial: true,
+    explains: ["task groups", "task settings"],
     headline: ({ target, topics }) => `"${target}" has no copy of ${topics}`,
     remedy: "Run the flow, which creates the topic, and fix what its status reports",
     about:

@@ -1,4 +1,5 @@
 /** Names the applications that could not log in or work after a failover. Pure. */
+import { ACLS_TASK } from "../../flow/status/taskAges.ts"
 import { type Acl, isAllow, omitAcls, toLiteral, TOPIC_RESOURCE } from "../../sync/acls/acl.ts"
 import { type AclFacts, type AclPlan, planAcls } from "../../sync/acls/aclPlan.ts"
 import { AccessComparison } from "../../sync/acls/compareAccess.ts"
@@ -27,7 +28,7 @@ import { findDifferingQuotas, findMissingUsers } from "./loginFindings.ts"
 import { findOpenResources } from "./openResources.ts"
 
 const reportUnchecked = ({ flow }: AccessSnapshot, what: string, reason: string): Finding =>
-  makeFinding("not-checked", aboutFlow(flow.name), `could not check ${what}: ${reason}`)
+  makeFinding("not-checked", aboutFlow(flow.name), `could not check ${what}: ${reason}`, { cause: { task: ACLS_TASK } })
 
 /** One finding, because one missing grant usually hides all three. */
 const findUnreadable = (snapshot: AccessSnapshot): ReadonlyArray<Finding> => {

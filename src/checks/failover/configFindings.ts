@@ -1,4 +1,5 @@
 /** Names each topic config and partition count that is not the same on both clusters. Pure. */
+import { CONFIGS_TASK } from "../../flow/status/taskAges.ts"
 import { isPlacedByKey } from "../../config/partitioning.ts"
 import type { ResolvedFlow } from "../../config/types.ts"
 import { listTopics, pluralize } from "../../util/plural.ts"
@@ -74,7 +75,8 @@ const reportPending = (sides: Sides, topic: ComparedTopic, { pairs }: ConfigPlan
     return makeFinding("config-pending", subject, `${values}. The next sync or a planned promote changes it`)
   }
   const { apply, revert } = listRemedies(sides, topic, change)
-  return makeFinding("config-not-synced", subject, `${values} (${obstacle})`, { remedies: [apply, revert] })
+  const cause = sides.rejections.has(change) && { cause: { task: CONFIGS_TASK } }
+  return makeFinding("config-not-synced", subject, `${values} (${obstacle})`, { remedies: [apply, revert], ...cause })
 }
 
 const reportFloored = (sides: Sides, topic: ComparedTopic, { pairs }: ConfigPlan, change: ConfigChange): Finding => {

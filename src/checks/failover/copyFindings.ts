@@ -1,4 +1,5 @@
 /** The findings about ACLs that the flow should have created on the target, and that are not there. Pure. */
+import { ACLS_TASK } from "../../flow/status/taskAges.ts"
 import type { ResolvedFlow } from "../../config/types.ts"
 import { listFirst } from "../../util/text.ts"
 import { type Acl, describeAcl } from "../../sync/acls/acl.ts"
@@ -55,7 +56,8 @@ export const reportPending = (
   ]
   // Only a sync that copies all ACLs counts as stalled while the target rejects one.
   const code = copiesAll(flow) ? "acl-copy-pending" : "acl-copy-missing"
-  return acls.length === 0 ? [] : [makeFinding(code, aboutFlow(flow.name), message, { remedies })]
+  const cause = { task: ACLS_TASK }
+  return acls.length === 0 ? [] : [makeFinding(code, aboutFlow(flow.name), message, { remedies, cause })]
 }
 
 /** One finding, because a DENY must precede the ALLOWs of other principals too. */

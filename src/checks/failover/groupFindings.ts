@@ -124,7 +124,10 @@ const findSplitGroups = (
         "group-split",
         aboutGroup(id),
         `group ${id} also reads ${name}, which does not move to "${flow.target}": ${reason}`,
-        { remedies: [{ text: "If the application still needs that topic, mirror it too, and move it with the group" }] }
+        {
+          remedies: [{ text: "If the application still needs that topic, mirror it too, and move it with the group" }],
+          cause: { topic: name }
+        }
       )
     )
     const unmoved = isNamed ? [] : read.filter((topic) => staying.has(topic))

@@ -1,4 +1,5 @@
 /** What one group would skip or read again if it resumed at its translated offsets. Pure. */
+import { GROUPS_TASK } from "../../flow/status/taskAges.ts"
 import { pluralize } from "../../util/plural.ts"
 import { sum } from "../../util/sum.ts"
 import { listFirst } from "../../util/text.ts"
@@ -121,7 +122,7 @@ const findStuck: OffsetRule = (at, group, offsets) =>
       "group-not-movable",
       aboutGroup(group),
       `group ${group} cannot be moved to "${at.flow.target}"${where}: ${reason}`,
-      { remedies: adviseOnStuck(at, group, stuck) }
+      { remedies: adviseOnStuck(at, group, stuck), cause: { task: GROUPS_TASK } }
     )
   })
 
@@ -160,7 +161,7 @@ const findUnread: OffsetRule = ({ flow }, group, offsets) => {
     "unread-records",
     aboutGroup(group),
     `group ${group} has unread records that are not on "${flow.target}" (${count}${where}): they precede the flow's start, or the target has deleted them`,
-    { records, remedies }
+    { records, remedies, ...missing[0] && { cause: { topic: missing[0].topic } } }
   )]
 }
 

@@ -1,6 +1,6 @@
 /** The stages that mirror the remaining records, and compare source and target. */
 import { type Deferred, Effect } from "effect"
-import { stallsTopic } from "../../catalog/catalog.ts"
+import { isTopicStall } from "../../catalog/catalog.ts"
 import { findTopics } from "../../kafka/admin/findTopics.ts"
 import { wasRecreated } from "../../kafka/wire/topicId.ts"
 import { findReplay } from "../../flow/state/replays.ts"
@@ -237,7 +237,7 @@ const awaitsReplay = Effect.fnUntraced(
 
 /** The topics that the flow reports as stalled. The cause may have been fixed since a flow that no longer runs stored that. */
 const readStalledTopics = Effect.fnUntraced(function*({ flow, sender, session }: Promotion) {
-  const stalls = readVerdict(sender.records).findings.filter(stallsTopic)
+  const stalls = readVerdict(sender.records).findings.filter(isTopicStall)
   const isRunning = stalls.length > 0 && (yield* hasActiveMembers((yield* session.clusters).source, flow.groupId))
   return new Set(isRunning ? stalls.map(({ subject }) => subject.name) : [])
 })

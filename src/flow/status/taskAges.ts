@@ -3,6 +3,8 @@ import type { GroupSyncState } from "../../metrics/flowMetrics.ts"
 import type { Finding } from "../findings/finding.ts"
 
 export const GROUPS_TASK = "groups"
+export const CONFIGS_TASK = "settings"
+export const ACLS_TASK = "acls"
 
 /** A result is out of date after this many intervals of its task, plus the time that a slow pass may take. */
 const MAX_INTERVALS = 3

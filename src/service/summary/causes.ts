@@ -1,10 +1,13 @@
 /**
  * Groups the symptoms that no outage explains by their cause, and gives each cause a headline and remedies. Pure.
  *
- * Symptoms share a cause if they are of one `kind`, or have a link in common (symptoms.ts). For example, orders-0 is blocked at a
+ * Symptoms share a cause if they are of one `kind`, have a link in common (symptoms.ts), or the first `explains` the other.
+ * For example, orders-0 is blocked at a
  * record that is too large, and a minute later the failover check reports that orders is stalled. Both have the link "stalled orders".
  * The blocked partition comes first, so it gives the headline, the `evidence` and the remedy, and the stall is listed under it.
  */
+import { findDefinition } from "../../catalog/catalog.ts"
+import type { Remedy } from "../../flow/findings/finding.ts"
 import type { AdviceStatus, RemedyLine } from "../../metrics/failoverStatus.ts"
 import type { CauseStatus } from "../../metrics/summaryStatus.ts"
 import { listFirst } from "../../util/text.ts"
@@ -73,18 +76,23 @@ const MAX_OTHER_REMEDIES = 5
 
 const toTextLine = (text: string): RemedyLine => ({ kind: "text", text })
 
-/** The first remedy that the cause has, and then those of the same code that differ from it. Without any, it advises `check`. */
+/** For a cause whose findings have no remedy of their own. */
+const adviseInGeneral = ({ flow, makeCommand }: SummaryFacts, evidence: AdviceStatus | undefined): Remedy => {
+  const text = findDefinition(evidence?.code ?? "")?.remedy
+  if (text !== undefined) return { text }
+  const first = flow.state === "starting" ? "Wait for the flow to start. If it does not, then" : "Fix that cause. Then,"
+  return { text: `${first} to test the file and both clusters`, command: makeCommand("check") }
+}
+
+/**
+ * The first remedy that the cause has, and then those of the same code that differ from it. The remedy of an effect would treat
+ * only that effect, or refer back to the cause.
+ */
 const gatherRemedies = (facts: SummaryFacts, advice: ReadonlyArray<AdviceStatus>): ReadonlyArray<RemedyLine> => {
-  const advised = advice.filter((one) => one.remedyLines.length > 0)
-  const alike = advised.filter(({ code }) => code === advised[0]?.code)
+  const alike = advice.filter(({ code, remedyLines }) => code === advice[0]?.code && remedyLines.length > 0)
   const byRemedy = Map.groupBy(alike, ({ remedyLines }) => JSON.stringify(remedyLines))
   const [first, ...others] = [...byRemedy.values()].flatMap((same) => same.slice(0, 1))
-  if (first === undefined) {
-    const text = facts.flow.state === "starting"
-      ? "Wait for the flow to start. If it does not, then to test the file and both clusters"
-      : "To test the file and both clusters"
-    return layOutRemedies([{ text, command: facts.makeCommand("check") }])
-  }
+  if (first === undefined) return layOutRemedies([adviseInGeneral(facts, advice[0])])
   const omitted = others.length - MAX_OTHER_REMEDIES
   return [
     ...first.remedyLines,
@@ -108,14 +116,32 @@ const toCause = (facts: SummaryFacts, first: Symptom, all: ReadonlyArray<Symptom
   }
 }
 
+const listTopics = ({ cause, subject, topics = [] }: OpenFinding): ReadonlyArray<string> =>
+  subject.kind === "topic" ? [subject.name] : cause?.topic === undefined ? topics : [cause.topic]
+
+/** A finding explains another only if they have a topic in common, or if one of them has no topic. */
+const listAsCause = (finding: OpenFinding): ReadonlyArray<string> => {
+  const topics = listTopics(finding)
+  return (findDefinition(finding.code)?.explains ?? []).flatMap((effect) => [
+    effect,
+    ...(topics.length === 0 ? ["*"] : topics).map((topic) => `${effect} in ${topic}`)
+  ])
+}
+
+const listAsEffect = (finding: OpenFinding): ReadonlyArray<string> => {
+  const topics = listTopics(finding)
+  return topics.length === 0 ? [finding.code] : ["*", ...topics].map((topic) => `${finding.code} in ${topic}`)
+}
+
 /** The symptoms must be in the order of `listSymptoms`. */
 export const groupByCause = (facts: SummaryFacts, symptoms: ReadonlyArray<Symptom>): ReadonlyArray<Cause> => {
   const firstByKind = new Map<string, Symptom>()
   const firstByLink = new Map<string, Symptom>()
   const byFirst = Map.groupBy(symptoms, (symptom) => {
-    const linked = symptom.links.map((link) => firstByLink.get(link)).find((found) => found !== undefined)
-    const first = linked ?? firstByKind.getOrInsert(symptom.kind, symptom)
-    for (const link of symptom.links) firstByLink.getOrInsert(link, first)
+    const { finding, kind, links } = symptom
+    const linked = [...links, ...listAsEffect(finding)].map((link) => firstByLink.get(link)).find(Boolean)
+    const first = linked ?? firstByKind.getOrInsert(kind, symptom)
+    for (const link of [...links, ...listAsCause(finding)]) firstByLink.getOrInsert(link, first)
     return first
   })
   return [...byFirst].map(([first, all]) => toCause(facts, first, all))

@@ -1,4 +1,5 @@
 /** The findings that follow from a flow's figures and from the passing of time, and that no task reports. */
+import { isTopicStall } from "../../catalog/catalog.ts"
 import type { ThrottlePeriod } from "../../kafka/wire/client/throttle.ts"
 import { partitionNameOf, type TopicPartition } from "../../kafka/wire/partitionName.ts"
 import { sum } from "../../util/sum.ts"
@@ -8,7 +9,7 @@ import type { FlowEnd } from "../../flow/status/brokerProblems.ts"
 import { type FlowState, isLagStale, type PartitionState } from "../../flow/status/flowState.ts"
 import { NOT_LOGGED, type OpenFinding, type ProblemOwner, selectBlocking } from "../../flow/status/problems.ts"
 import { listReachFindings } from "../../flow/status/reach.ts"
-import { countOf, isFrom, isTopicStall, type ReportedFlow, type SummaryFacts } from "./facts.ts"
+import { countOf, isFrom, type ReportedFlow, type SummaryFacts } from "./facts.ts"
 import { listThrottling } from "../../flow/status/statusDocument.ts"
 
 /** Pauses, a backlog, a lowered guarantee and overdue tasks. */
@@ -137,8 +138,10 @@ const findOverdueTasks = ({ name, taskAges }: FlowState, wallMs: number): Readon
 export const reportConditions = (state: FlowState, makeCommand: SummaryFacts["makeCommand"], wallMs: number): void => {
   const { guarantee, partitions, problems, topicStates } = state
   const paused = [...topicStates].flatMap(([topic, topicState]) => topicState === "paused" ? [topic] : [])
-  // A topic that is blocked or stalled has its own headline.
-  const stalls = state.failover?.findings.filter(isTopicStall) ?? []
+  const throttling = listThrottling(state, wallMs)
+  const isThrottled = throttling.some(({ quota }) => quota !== null)
+  // A topic that is blocked or stalled has its own headline, unless throttling is the only known cause of the stall.
+  const stalls = state.failover?.findings.filter((one) => isTopicStall(one) && (!isThrottled || one.cause?.task)) ?? []
   const behind = partitions.values().filter((at) => Boolean(at.lag || at.held) && !isLagStale(at, wallMs)).toArray()
   const explained = new Set([
     ...stalls.map(({ subject }) => subject.name),
@@ -155,7 +158,7 @@ export const reportConditions = (state: FlowState, makeCommand: SummaryFacts["ma
   const needsProcess = needsAnotherProcess(state, lagging, wallMs)
   problems.report(CONDITIONS, [
     ...findPauses(paused, makeCommand),
-    ...isNew ? [] : findBacklog(state.name, lagging, listThrottling(state, wallMs), needsProcess),
+    ...isNew ? [] : findBacklog(state.name, lagging, throttling, needsProcess),
     ...guarantee.effective === "unknown" ? [] : findWeakerGuarantee(state),
     ...findOverdueTasks(state, wallMs)
   ])

@@ -1,7 +1,6 @@
 /** Connects a topic's blocked partitions and its stall to the finding that the mirror has no access to the topic. Pure. */
-import { findDefinition } from "../../catalog/catalog.ts"
+import { findDefinition, isTopicStall } from "../../catalog/catalog.ts"
 import { TOPIC_AUTHORIZATION_FAILED } from "../../kafka/wire/protocol/errorCodes.ts"
-import { isTopicStall } from "./facts.ts"
 import type { Symptom } from "./symptoms.ts"
 
 const nameTopic = ({ finding }: Symptom): string => finding.subject.name
@@ -11,8 +10,7 @@ const toDeniedLink = (denial: Symptom): string => `denied ${nameTopic(denial)}`
 const isDenial = ({ finding: { code, subject } }: Symptom): boolean =>
   findDefinition(code)?.showsDenial === true && subject.kind === "topic"
 
-const isRefused = ({ finding: { cause, code } }: Symptom): boolean =>
-  findDefinition(code)?.blocks === "partition" && cause?.errorCode === TOPIC_AUTHORIZATION_FAILED
+const isRefused = ({ finding }: Symptom): boolean => finding.cause?.errorCode === TOPIC_AUTHORIZATION_FAILED
 
 /** A stall that names a task has a known cause, such as an open transaction or a truncated log. */
 const isPlainStall = ({ finding }: Symptom): boolean => isTopicStall(finding) && finding.cause?.task === undefined
@@ -35,11 +33,16 @@ export const attributeToDenials = (symptoms: ReadonlyArray<Symptom>): ReadonlyAr
   )
   const findDenial = indexDenials([...denials.values()])
   // A denial is not blamed for a stall that another symptom explains, such as a pause or a partition blocked for another reason.
-  const otherLinks = new Set(symptoms.flatMap((one) => isRefused(one) || isPlainStall(one) ? [] : one.links))
+  const others = symptoms.filter((one) => !isDenial(one) && !isRefused(one) && !isPlainStall(one))
+  const otherLinks = new Set(others.flatMap(({ links }) => links))
   const mayFollowDenial = (symptom: Symptom): boolean =>
     isRefused(symptom) || (isPlainStall(symptom) && !symptom.links.some((link) => otherLinks.has(link)))
   const ordered = symptoms.flatMap((symptom) => {
-    const denial = mayFollowDenial(symptom) ? findDenial(nameTopic(symptom)) : undefined
+    // A task reports a denied topic as a failure of a group or of the whole flow.
+    const suspect = symptom.finding.subject.kind !== "topic"
+      ? denials.values().next().value
+      : findDenial(nameTopic(symptom))
+    const denial = mayFollowDenial(symptom) ? suspect : undefined
     if (denial === undefined) return [denials.get(symptom) ?? symptom]
     return [denial, { ...symptom, links: [toDeniedLink(denial)] }]
   })

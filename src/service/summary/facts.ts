@@ -30,12 +30,6 @@ export interface SummaryFacts {
 
 export const isFrom = ({ name }: ProblemOwner, { owner }: OpenFinding): boolean => owner.name === name
 
-/** Whether the finding is the failover check's report that a topic does not advance. */
-export const isTopicStall = ({ code }: Pick<OpenFinding, "code">): boolean => {
-  const { kind, stallsTopic = false } = findDefinition(code) ?? {}
-  return stallsTopic && kind === "stall"
-}
-
 /** The brokers of a cluster that this process cannot use. */
 export const listUnusable = ({ flow, problems }: SummaryFacts, end: FlowEnd): ReadonlyArray<OpenFinding> =>
   problems.filter((one) => isFrom(makeBrokerOwner(flow[end]), one))

@@ -50,14 +50,16 @@ const listOutages = (facts: SummaryFacts): ReadonlyArray<Outage> =>
 const findOutage = (outages: ReadonlyArray<Outage>, { finding, follows }: Symptom): Outage | undefined => {
   const { cause, instance } = finding
   const possible = outages.filter(({ end }) => follows.includes(end))
-  // Each start finds its reason again, however long the flow has been retrying. Another process has another clock.
+  // The onset of these is no evidence: each restart reports its reason again, and another process has another clock.
   const isUndated = isFrom(FLOW_STATE, finding) || instance !== undefined
   const isNamed = ({ end, findings, isTotal }: Outage) =>
     findings.some((one) => one.cause?.broker === cause?.broker) || (isUndated && isTotal && cause?.cluster === end)
   const isLater = ({ sinceMs }: Outage) => findOnset(finding) >= sinceMs - DETECTION_MS
-  // Only one cluster has such a symptom, and one broker is enough for it.
+  // This code can follow only one of the two clusters, so even the outage of one broker there explains it.
   if (follows.length === 1) return possible.find((outage) => isNamed(outage) || isLater(outage))
-  return possible.find(isNamed) ?? possible.find((outage) => outage.isTotal && isLater(outage))
+  // Anything can wait for one broker, except a blockage that has its own remedy.
+  const isOwn = findDefinition(finding.code)?.blocks !== undefined && finding.remedies.length > 0
+  return possible.find(isNamed) ?? possible.find((outage) => (outage.isTotal || !isOwn) && isLater(outage))
 }
 
 const hasOnly = ({ findings }: Outage, failure: string): boolean =>
@@ -158,7 +160,7 @@ export const explainByOutages = (facts: SummaryFacts, symptoms: ReadonlyArray<Sy
   const aside = symptoms.find(({ finding }) =>
     isFrom(SIDELINED, finding) && finding.cause?.process === facts.sidelinedAs
   )
-  // A process that is cut off from the target cannot learn whether the others reach it.
+  // The finding that this process has stepped aside belongs to its own outage, whatever its onset.
   const byOutage = Map.groupBy(symptoms, (one) => one === aside ? outages[0] : findOutage(outages, one))
   const explained = outages.flatMap((outage) => byOutage.get(outage) ?? []).filter((one) => one !== aside)
   return {

@@ -2,7 +2,7 @@
  * Selects the findings that a flow's summary shows, and gives each the keys by which causes.ts groups it. The catalog has what a
  * code means. No code here reads a message. Pure.
  */
-import { CATALOG, findDefinition } from "../../catalog/catalog.ts"
+import { findDefinition } from "../../catalog/catalog.ts"
 import { kafkaError } from "../../kafka/wire/protocol/kafkaErrors.ts"
 import type { AdviceStatus } from "../../metrics/failoverStatus.ts"
 import { aboutFlow, makeFinding, nameSubject } from "../../flow/findings/finding.ts"
@@ -45,22 +45,19 @@ const identifyKind = ({ cause, code, owner, subject }: OpenFinding): string => {
   return groupedBy === "error" ? `${code} ${cause?.cluster} ${cause?.errorCode}` : `${code} ${subject.kind}`
 }
 
-const EXPLAINED = new Set(Object.values(CATALOG).flatMap(({ explains = [] }) => explains))
-
 const listLinks = (finding: OpenFinding): ReadonlyArray<string> => {
-  const { cause: { errorCode, process, task } = {}, code, owner, subject } = finding
-  const { blocks, explains = [], follows = [], stallsTopic } = findDefinition(code) ?? {}
+  const { cause: { errorCode, process, task, topic } = {}, code, owner, subject, topics = [] } = finding
+  const { accept, blocks, follows = [], stallsTopic } = findDefinition(code) ?? {}
   return [
     ...process === undefined ? [] : [`process ${process}`],
     ...task === undefined ? [] : [`task ${task}`],
+    // Group sync fails in a topic that is stalled.
+    ...topic !== undefined && follows.length > 0 ? [`stalled ${topic}`] : [],
     ...errorCode === undefined ? [] : [`error ${errorCode}`],
-    // A guard's finding is in its task and in the failover check.
-    ...follows.length === 0 ? [`${code} ${nameSubject(finding)}`] : [],
-    // The link of a finding that another one `explains` is its code.
-    ...follows.length === 1 || EXPLAINED.has(code) ? [code] : [],
-    ...explains,
+    // A guard's finding is in its task and in the failover check, and a group that is ahead has several codes.
+    ...follows.length === 0 ? [code, ...accept?.synonyms ?? []].map((one) => `${one} ${nameSubject(finding)}`) : [],
     ...owner.isTask === true || blocks === "flow" ? [`task ${owner.name}`] : [],
-    ...stallsTopic && subject.kind === "topic" ? [`stalled ${subject.name}`] : []
+    ...stallsTopic ? (subject.kind === "topic" ? [subject.name] : topics).map((name) => `stalled ${name}`) : []
   ]
 }
 

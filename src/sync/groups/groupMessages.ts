@@ -50,6 +50,7 @@ export const describeGroupStates = (
     const code = PROBLEM_STATES.has(first.state) ? "task-failed" : "task-note"
     return makeFinding(code, aboutGroup(first.group), first.topic === "" ? message : `${message} (${where})`, {
       id: describe(first),
+      ...first.state === "unmapped" && { cause: { topic: first.topic } },
       // A group that reads a new topic, or records that are on their way, has no translated offset for a pass or two.
       ...(first.isTargetMissing === true || first.reason === IN_FLIGHT) && { graceMs: 3 * intervalMs },
       ...first.isLogUnchecked === true && { graceMs: 3 * intervalMs + SLOW_CHECK_MS }

@@ -1,5 +1,5 @@
 /** The findings that follow from the age of what a process knows. They need no request, so a silent cluster cannot delay them. Pure. */
-import { CATALOG, stallsTopic } from "../../../catalog/catalog.ts"
+import { CATALOG, isTopicStall } from "../../../catalog/catalog.ts"
 import { whyIrreversible } from "../../../config/reverseFlow.ts"
 import type { ResolvedFlow } from "../../../config/types.ts"
 import { formatTime, listFirst } from "../../../util/text.ts"
@@ -22,7 +22,7 @@ import type { GroupSyncState } from "../../../metrics/flowMetrics.ts"
 import { END_TRANSACTION, OPEN_TRANSACTIONS, reportLastOpen } from "../../../progress/lag/openTransactions.ts"
 import { TRUNCATIONS } from "../../../integrity/truncation/reports.ts"
 import type { FlowState, PartitionState } from "../../../flow/status/flowState.ts"
-import { GROUPS_TASK } from "../../../flow/status/taskAges.ts"
+import { ACLS_TASK, CONFIGS_TASK, GROUPS_TASK } from "../../../flow/status/taskAges.ts"
 import {
   adviseOnLocalGroup,
   adviseOnUnannouncedMove,
@@ -63,8 +63,8 @@ export const STALLED_PARTITION_MS = 60_000
 /** The tasks on which the applications depend after a failover, and what each of them syncs. */
 const SYNCED_BY_TASK: ReadonlyMap<string, string> = new Map([
   [GROUPS_TASK, "group offsets"],
-  ["settings", "topic configs"],
-  ["acls", "ACLs"],
+  [CONFIGS_TASK, "topic configs"],
+  [ACLS_TASK, "ACLs"],
   ["schemas", "schemas"]
 ])
 
@@ -229,9 +229,10 @@ const findStalledTasks = ({ name, target, taskAges }: FlowState, wallMs: number)
     return [makeFinding("sync-stalled", aboutFlow(name), message, { cause: { ...age.failure?.cause, task } })]
   })
 
-const findStalledGroups = ({ target, taskAges }: FlowState, wallMs: number): ReadonlyArray<Finding> => {
+const findStalledGroups = ({ problems, target, taskAges }: FlowState, wallMs: number): ReadonlyArray<Finding> => {
   const taskSucceededAtMs = taskAges.tasks.get(GROUPS_TASK)?.succeededAtMs ?? null
   if (taskSucceededAtMs === null) return []
+  const failures = Map.groupBy(problems.listOf(toTaskOwner(GROUPS_TASK)), nameSubject)
   // The task's own finding covers the groups that its last pass has synced, or that a slow pass has synced since.
   return [...taskAges.groups].filter(([, age]) =>
     age.isOverdue(wallMs) && (age.succeededAtMs ?? -Infinity) < taskSucceededAtMs
@@ -240,10 +241,11 @@ const findStalledGroups = ({ target, taskAges }: FlowState, wallMs: number): Rea
       const message = `group ${group} has not been synced since ${
         formatTime(sinceMs)
       }, so on "${target}" it would read again at least what it has consumed since`
-      const text = `The task "${GROUPS_TASK}" in the flow's status gives the cause`
-      return makeFinding("sync-stalled", aboutGroup(group), message, {
+      const [failure] = failures.get(group) ?? failures.get(null) ?? []
+      const text = failure ? "Fix that cause" : `The task "${GROUPS_TASK}" in the flow's status gives the cause`
+      return makeFinding("sync-stalled", aboutGroup(group), failure ? `${message}: ${failure.message}` : message, {
         remedies: [{ text }, { text: "If the group is not to move, add it to groups.exclude" }],
-        cause: { task: GROUPS_TASK }
+        cause: { ...failure?.cause, task: GROUPS_TASK }
       })
     })
 }
@@ -289,7 +291,7 @@ export const recallStalls = (
   found: ReadonlyArray<Finding>
 ): ReadonlyArray<VerdictFinding> => {
   const known = new Set(found.map(identifyFinding))
-  const stored = findings.filter((one) => stallsTopic(one) && !known.has(identifyFinding(one)))
+  const stored = findings.filter((one) => isTopicStall(one) && !known.has(identifyFinding(one)))
   if (stored.length === 0) return []
   const untimed = listUntimedTopics(state)
   return stored.filter(({ subject }) => untimed.has(subject.name))

@@ -34,8 +34,15 @@ export const makeOutage = (cluster: string, down: number, failure = "unreachable
   return own(makeBrokerOwner(cluster), findings, OUTAGE_MS)
 }
 
-export const block = (topic: string, message: string, cause: Finding["cause"] = {}) =>
-  own({ name: "partitions" }, [makeFinding("partition-blocked", aboutTopic(topic), message, { partition: 0, cause })])
+export const block = (
+  topic: string,
+  message: string,
+  cause: Finding["cause"] = {},
+  remedies: Finding["remedies"] = []
+) =>
+  own({ name: "partitions" }, [
+    makeFinding("partition-blocked", aboutTopic(topic), message, { partition: 0, cause, remedies })
+  ])
 
 export const addProblems = (facts: SummaryFacts, ...problems: ReadonlyArray<ReadonlyArray<OpenFinding>>) => ({
   ...facts,

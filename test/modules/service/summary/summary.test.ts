@@ -34,12 +34,13 @@ const EAST_DOWN = "the source \"east\" is unreachable"
 const LAG_UNKNOWN = makeFlowFinding("lag-unknown", "no offsets")
 const BLOCKED = edit(WELL, { state: "blocked" })
 
+const RAISE_LIMIT = [{ text: "Raise max.message.bytes" }]
 const ONE_BROKER_DOWN = addProblems(
   BLOCKED,
   makeOutage("east", 1),
   block("orders", "cannot be read from the source: refused", { cluster: "source" }),
-  block("audit", "offset 7 is 9.07 kB, above max.message.bytes of east.audit"),
-  block("clicks", "offset 1,200 is 12 kB, above max.message.bytes of east.clicks")
+  block("audit", "offset 7 is 9.07 kB, above max.message.bytes of east.audit", {}, RAISE_LIMIT),
+  block("clicks", "offset 1,200 is 12 kB, above max.message.bytes of east.clicks", {}, RAISE_LIMIT)
 )
 
 const STALLED_SYNC = addProblems(
@@ -242,6 +243,13 @@ describe("a flow's summary", () => {
       assert.deepStrictEqual(listHeadlines(facts), headlines)
       assert.strictEqual(listCommands(facts).includes("kafka-acls.sh --remove"), headlines[0] === DENIED)
     })
+  })
+
+  it("lists a finding under the one that explains it only if their topic is the same", () => {
+    const gap = { ...makeFlowFinding("source-gap", "offsets are gone"), subject: aboutTopic("orders") }
+    const countCauses = (blocked: string) =>
+      listHeadlines(addFindings(addProblems(BLOCKED, block(blocked, "stuck")), gap)).length
+    assert.deepStrictEqual([countCauses("orders"), countCauses("audit")], [1, 2])
   })
 
   it("shows a stalled sync once, although both its task and the failover check report it", () => {
