@@ -299,8 +299,8 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
   "passes-a-masked-field": {
     invariant: 6,
     file: "mirror/transforms/maskJson.ts",
-    find: /record\.key, masked,/,
-    replace: "record.key, value,",
+    find: /maskValue\(record, record\.value\)/,
+    replace: "record.value",
     script: "masked-records"
   },
   "is-readier-than-a-group": {
@@ -457,11 +457,25 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
     replace: "false",
     script: "stray-record-before-a-group-moves"
   },
+  "shows-a-stall-beside-its-cause": {
+    invariant: 18,
+    file: "service/summary/symptoms.ts",
+    find: /\.\.\.stallsTopic\s+\?/,
+    replace: "...false ?",
+    script: "one-cause-for-a-large-record"
+  },
+  "advises-in-a-circle": {
+    invariant: 25,
+    file: "service/summary/causes.ts",
+    find: /code === advice\[0\]\?\.code &&/,
+    replace: "",
+    script: "way-out-of-a-denied-write"
+  },
   "keeps-its-problems-to-itself": {
     invariant: 29,
     file: "service/summary/processReport.ts",
-    find: /const problems = isAside \?/,
-    replace: "const problems = true ?",
+    find: /const own = isAside \?/,
+    replace: "const own = true ?",
     script: "blocked-in-another-process"
   },
   "gives-a-login-no-time": {

@@ -2,6 +2,8 @@
 import { Effect } from "effect"
 import { Dice } from "../simulation/dice.ts"
 import { runSteps } from "./actions.ts"
+import { drawCause } from "./causes/draws.ts"
+import { type CauseHistory, runCauses } from "./causes/run.ts"
 import type { Stage } from "./clusters.ts"
 import { DRAWS, drawSteps } from "./draws.ts"
 import { applyFirstFile } from "./firstFile.ts"
@@ -17,7 +19,7 @@ import { recover } from "./recovery.ts"
 import { drawMinimalFile, drawOldClusters, drawSetup, isReversible, type Setup, simplifySetup } from "./setup.ts"
 import { ACCEPTED } from "./standby/acceptance.ts"
 import { simplifyStep, type Step } from "./steps.ts"
-import { BOTH_SITES, FAILBACK, GRANTS, HEALTHY, INJURED, NEIGHBORS, THEMES } from "./themes.ts"
+import { BOTH_SITES, CAUSES, FAILBACK, GRANTS, HEALTHY, INJURED, NEIGHBORS, THEMES } from "./themes.ts"
 import type { Line } from "./transcript.ts"
 import { drawUnchangingModule } from "./unchangingModule.ts"
 import { World } from "./world.ts"
@@ -32,11 +34,12 @@ export interface Script<S, T> {
 }
 
 type FlowHistory = Script<Setup, Step>
-export type History = FlowHistory | NeighborHistory | HealthyHistory | InjuredHistory
+export type History = FlowHistory | NeighborHistory | HealthyHistory | InjuredHistory | CauseHistory
 
 const hasNeighbors = (history: History): history is NeighborHistory => history.setup.layout === "neighbors"
 const isHealthy = (history: History): history is HealthyHistory => history.setup.layout === "healthy"
 const isInjured = (history: History): history is InjuredHistory => history.setup.layout === "injured"
+const hasCause = (history: History): history is CauseHistory => history.setup.layout === "causes"
 
 export interface Result {
   readonly violations: ReadonlyArray<Violation>
@@ -68,6 +71,7 @@ export const drawHistory = (seed: number, chosenTheme?: string): History => {
   if (chosenTheme === NEIGHBORS) return drawNeighbors(seed)
   if (chosenTheme === HEALTHY) return drawHealthy(seed)
   if (chosenTheme === INJURED) return drawInjured(seed)
+  if (chosenTheme === CAUSES) return drawCause(seed)
   const dice = new Dice(seed, "history")
   const themes = Object.entries(THEMES)
   const drawTheme = () => {
@@ -133,6 +137,7 @@ const runFlowHistory = ({ seed, setup, steps }: FlowHistory, stage: Stage, rule:
 export const runHistory = (history: History, stage: Stage, rule = ""): Promise<Result> => {
   if (isHealthy(history)) return runHealthy(history, stage)
   if (isInjured(history)) return runInjured(history, stage)
+  if (hasCause(history)) return runCauses(history, stage)
   return hasNeighbors(history) ? runNeighbors(history, stage) : runFlowHistory(history, stage, rule)
 }
 
@@ -169,6 +174,8 @@ export const shrink = (history: History, rule: string, stage: Stage): Promise<Hi
     (await runHistory(smaller, stage, rule)).violations.some((violation) => violation.rule === rule)
   if (isHealthy(history)) return shrinkScript(history, fails, simplifyHealthyScene)
   if (isInjured(history)) return shrinkScript(history, fails, simplifyHealthyScene)
+  // It has one step, and a simpler scene may lack what its cause needs.
+  if (hasCause(history)) return Promise.resolve(history)
   return hasNeighbors(history)
     ? shrinkScript(history, fails, simplifyScene)
     : shrinkScript(history, fails, simplifySetup, simplifyStep)

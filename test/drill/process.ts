@@ -14,6 +14,7 @@ import type { ConnectionPort } from "../../src/kafka/wire/client/connection.ts"
 import { showHostPort } from "../../src/kafka/wire/settings.ts"
 import { provideTransforms } from "../../src/mirror/transforms/provided.ts"
 import { Dice } from "../simulation/dice.ts"
+import { provideEnrich } from "./causes/enrich.ts"
 import { listBrokers, type Reachable, type Side } from "./clusters.ts"
 import { rewrite } from "./healthy/transforms.ts"
 import { unchanging } from "./unchangingModule.ts"
@@ -28,7 +29,7 @@ export interface Machine {
   readonly clusters: Reachable
   readonly registries?: Host["Service"]["registries"]
   readonly files: Map<string, string>
-  /** The clusters that refuse connections. */
+  /** The clusters and other services that refuse connections. */
   readonly down: ReadonlySet<string>
   readonly network: Network
   readonly lateRequests?: LateRequests
@@ -99,6 +100,7 @@ export class Process {
     this.#fiber = yield* run.pipe(
       Effect.provide(provideLookup(new Dice(seed, "lookup"))),
       Effect.provide(provideTransforms({ rewrite, unchanging })),
+      Effect.provide(provideEnrich(this.#machine.down)),
       Effect.provideService(Host, {
         name: this.name,
         registries: this.#machine.registries ?? {},

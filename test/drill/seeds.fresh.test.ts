@@ -17,4 +17,7 @@ describe("the drill", () => {
 
   it(`finds that promote hides no harm from seed ${FRESH_SEED}`, () =>
     assertPasses(`30 seeds from ${FRESH_SEED}`, "--theme", "injured", "--seed", FRESH_SEED, "--count", 30))
+
+  it(`finds one cause and a way out from seed ${FRESH_SEED}`, () =>
+    assertPasses(`30 seeds from ${FRESH_SEED}`, "--theme", "causes", "--seed", FRESH_SEED, "--count", 30))
 })

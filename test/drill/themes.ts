@@ -24,7 +24,8 @@ export interface Theme {
 export const NEIGHBORS = "neighbors"
 export const HEALTHY = "healthy"
 export const INJURED = "injured"
-export const SITE_THEMES: ReadonlyArray<string> = [NEIGHBORS, HEALTHY, INJURED]
+export const CAUSES = "causes"
+export const SITE_THEMES: ReadonlyArray<string> = [NEIGHBORS, HEALTHY, INJURED, CAUSES]
 
 export const BOTH_SITES = "bothSites"
 export const FAILBACK = "failback"

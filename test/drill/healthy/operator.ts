@@ -15,6 +15,16 @@ import { isLeftOut, toTransformSettings } from "./transforms.ts"
 
 const FIRST_FILE = "/etc/onceover/first.yaml"
 const PLAIN_FLOW = { source: "east", target: "west", topics: [".*"], "replication.policy": "identity" }
+/** The default of `topics.exclude` keeps it out of the first flow. */
+export const OTHER_TOPIC = "audit.replica"
+export const OTHER_FLOW = {
+  ...PLAIN_FLOW,
+  name: "other",
+  topics: [OTHER_TOPIC],
+  "topics.exclude": [],
+  "group.id": "onceover-other",
+  "failover.enabled": false
+}
 
 export const listFindings = ({ out }: Process) => {
   const report: { readonly flows?: ReadonlyArray<FlowReport> } = out.startsWith("{") ? JSON.parse(out) : {}
@@ -45,7 +55,8 @@ export const writeFile = (site: HealthySite): void => {
   const first: { readonly flows: readonly [Settings] } | null = parse(files.get(FIRST_FILE) ?? "")
   const toCluster = (side: Side) => ({
     "bootstrap.servers": site.embedded[side].bootstrap,
-    ..."schemas.mode" in scene.settings && { "schema.registry.url": `http://${side}` }
+    ..."schemas.mode" in scene.settings && { "schema.registry.url": `http://${side}` },
+    ...site.laterClusterSettings[side]
   })
   const flow = {
     ...first?.flows[0] ?? PLAIN_FLOW,
@@ -55,7 +66,7 @@ export const writeFile = (site: HealthySite): void => {
     ...toTransformSettings(scene, site.transforms)
   }
   const clusters = Object.fromEntries(SIDES.map((side) => [side, toCluster(side)]))
-  files.set(FILE, JSON.stringify({ ...first, clusters, flows: [flow] }))
+  files.set(FILE, JSON.stringify({ ...first, clusters, flows: scene.hasOtherFlow ? [flow, OTHER_FLOW] : [flow] }))
 }
 
 export const writeFirstFile = Effect.fnUntraced(function*(site: HealthySite) {

@@ -5,7 +5,7 @@ import { type Side, SIDES, type Stage } from "../clusters.ts"
 import type { Result, Script } from "../history.ts"
 import { armRace, changeLogs } from "./logChanges.ts"
 import { awaitCopies, converge, scrape, SCRAPE_INTERVAL_MS } from "./monitor.ts"
-import { editTransforms, move, restart, startServices, stopServices, writeFirstFile } from "./operator.ts"
+import { editTransforms, move, OTHER_TOPIC, restart, startServices, stopServices, writeFirstFile } from "./operator.ts"
 import { noteInterruption } from "./records.ts"
 import { HealthySite } from "./site.ts"
 import { type HealthyScene, type HealthyStep, type HealthyStepOf, HOUR_MS, type Role } from "./steps.ts"
@@ -129,6 +129,7 @@ const startSite = Effect.fnUntraced(function*(site: HealthySite) {
   for (const { name } of site.scene.topics.filter((shape) => shape.hasAbandonedGroup)) {
     yield* Teams.abandonGroup(site, name)
   }
+  if (site.scene.hasOtherFlow) site.cluster("primary").createTopic(OTHER_TOPIC)
   yield* writeFirstFile(site)
   yield* startServices(site)
   yield* Effect.sleep(SCRAPE_INTERVAL_MS)

@@ -47,13 +47,14 @@ export class HealthySite extends Transcript implements Machine {
   hasEditedTransforms = false
   /** What the operator has added to the flow since its first start. */
   laterSettings: Settings = {}
+  laterClusterSettings: Partial<BySide<Settings>> = {}
   editedAtMs = -Infinity
   killedAtMs = -Infinity
   /** The member of the consumer group. Null while the applications are stopped. */
   member: Member | null = null
   /** False from a promotion until its `reverse`. */
   isProtected = true
-  /** The theme `injured` judges the site by its own rules. */
+  /** The themes `injured` and `causes` judge the site by their own rules. */
   readonly isInjured: boolean
   /** When the only broker of a cluster has last returned, or will. */
   offlineUntilMs = 0
@@ -61,7 +62,7 @@ export class HealthySite extends Transcript implements Machine {
   constructor(scene: HealthyScene, seed: number, clusters: Clusters, clients: BySide<Client>, clock: Clock.Clock) {
     super(clock)
     this.scene = scene
-    this.isInjured = scene.layout === "injured"
+    this.isInjured = scene.layout !== "healthy"
     this.clusters = clusters
     this.embedded = clusters.embedded!
     this.clients = clients

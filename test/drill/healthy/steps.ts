@@ -43,14 +43,16 @@ export interface Storage {
 }
 
 export interface HealthyScene extends Omit<StageOptions, "seed"> {
-  readonly layout: "healthy" | "injured"
+  readonly layout: "healthy" | "injured" | "causes"
   /** `onceover init` writes the file for this purpose, and `settings` are added to it. */
   readonly init?: "migration" | "recovery"
   readonly settings: Settings
   /** By default, a copy has the name of its source topic. */
-  readonly naming?: "prefix" | "router"
+  readonly naming?: "prefix" | "router" | undefined
   readonly transforms: ReadonlyArray<Change>
   readonly processes: number
+  /** The file has a second flow, with a topic of its own. */
+  readonly hasOtherFlow?: boolean
   readonly topics: ReadonlyArray<TopicShape>
   readonly storage: Readonly<Record<Side, Storage>>
 }

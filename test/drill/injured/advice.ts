@@ -33,9 +33,9 @@ export const awaitCommand = Effect.fnUntraced(function*(site: HealthySite, comma
 export const runCommand = (site: HealthySite, ...args: ReadonlyArray<string>) =>
   Effect.flatMap(startCommand(site, ...args), (command) => awaitCommand(site, command, args[0]!))
 
-const runKafkaTool = (site: HealthySite, words: ReadonlyArray<string>): void => {
+export const runKafkaTool = (site: HealthySite, words: ReadonlyArray<string>): void => {
   const option = (name: string): string => words.includes(name) ? words[words.indexOf(name) + 1]! : ""
-  const side = SIDES.find((one) => site.embedded[one].bootstrap === option("--bootstrap-server"))!
+  const side = SIDES.find((one) => site.embedded[one].bootstrap.includes(option("--bootstrap-server")))!
   const { acls, state } = site.embedded[side]
   site.note(words.join(" "))
   if (words[0] === "kafka-acls.sh") return runAclCommand({ [side]: acls }, words)
@@ -54,10 +54,11 @@ const deleteCopy = (site: HealthySite, side: typeof SIDES[number], topic: string
   wake()
 }
 
-export const editFile = Effect.fnUntraced(function*(site: HealthySite, settings: Settings) {
+/** With `host`, only that process reloads the file. */
+export const editFile = Effect.fnUntraced(function*(site: HealthySite, settings: Settings, host?: string) {
   site.laterSettings = { ...site.laterSettings, ...settings }
   writeFile(site)
-  for (const process of site.services.values()) process.signal("SIGHUP")
+  for (const process of site.services.values()) if ((host ?? process.name) === process.name) process.signal("SIGHUP")
   yield* Effect.sleep(10_000)
 })
 
