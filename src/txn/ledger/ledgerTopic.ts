@@ -52,11 +52,11 @@ export const flowTopicName = (prefix: string, flow: string): string => {
 /** The inverse of `flowTopicName`. Null for any other topic, and for a truncated name. */
 export const flowOfTopic = (prefix: string, topic: string): string | null => {
   if (!topic.startsWith(prefix)) return null
-  const hex = topic.slice(prefix.length).replaceAll(
-    /_([0-9A-F]{2})|[A-Za-z0-9-]/g,
-    (char, byte?: string) => byte ?? Buffer.from(char).toString("hex")
+  const bytes = topic.slice(prefix.length).replaceAll(
+    /_([0-9A-F]{2})/g,
+    (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16))
   )
-  const flow = /^([0-9A-Fa-f]{2})+$/.test(hex) ? Buffer.from(hex, "hex").toString("utf8") : ""
+  const flow = Buffer.from(bytes, "latin1").toString("utf8")
   return flow !== "" && flowTopicName(prefix, flow) === topic ? flow : null
 }
 
