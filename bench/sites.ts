@@ -26,6 +26,16 @@ import { type Chain, type ChainMirror, MIRRORS, PRICES, SALES } from "./sites/mi
 
 const PARTITIONS = 3
 const MIRROR_TITLES = { onceover: "onceover", mm2: "MirrorMaker 2" }
+const COLUMNS = [
+  "mirror",
+  "sites",
+  "one site's link",
+  "requests/s to the centre for each site",
+  "their traffic",
+  "memory",
+  "cores",
+  "start"
+]
 const API_NAMES = new Map(makeHandlers(true, true).values().map(({ api }) => [api.key, api.name]))
 
 const { values } = parseArgs({
@@ -71,6 +81,10 @@ const awaitCopies = async ({ centre, sites }: Chain, mirror: ChainMirror): Promi
   }
 }
 
+const describeStart = ({ pid }: ChainMirror, startedMs: number): string =>
+  `${((performance.now() - startedMs) / 1_000).toFixed(0)} s, ${cpuSeconds(pid).toFixed(0)} CPU seconds, ` +
+  `${peakMb(pid).toFixed(0)} MB`
+
 const sumTraffic = ({ meter }: Site, field: "bytes" | "requests"): number =>
   meter.apis.values().reduce((sum, api) => sum + api[field], 0) / seconds
 
@@ -114,17 +128,22 @@ const measure = Effect.fnUntraced(function*(count: number) {
     await fill(centre, PRICES)
     for (const site of chain.sites) await fill(site, SALES)
     log(`starting ${mirrorName} for ${count} sites`)
+    const startedMs = performance.now()
     const mirror = await MIRRORS[mirrorName](chain)
-    return await awaitCopies(chain, mirror).then(() => measureWindow(chain, first, mirror)).finally(mirror.stop)
+    try {
+      await awaitCopies(chain, mirror)
+      const start = describeStart(mirror, startedMs)
+      return `${await measureWindow(chain, first, mirror)} | ${start}`
+    } finally {
+      await mirror.stop()
+    }
   })
 }, Effect.scoped)
 
 // Users run the bundle, which needs less memory than the sources.
 execFileSync(process.execPath, [join(projectRoot, "scripts/bundle.ts")])
-console.log(
-  "| mirror | sites | one site's link | requests/s to the centre for each site | their traffic | memory | cores |"
-)
-console.log("| --- | --- | --- | --- | --- | --- | --- |")
+console.log(`| ${COLUMNS.join(" | ")} |`)
+console.log(`| ${COLUMNS.map(() => "---").join(" | ")} |`)
 for (const count of counts) console.log(`| ${await Effect.runPromise(measure(count))} |`)
 console.log(`\n${describeConditions(process.argv.slice(2), "npm run bench -- sites")}`)
 // Connections through the meters may still be open.
