@@ -157,6 +157,8 @@ export class FlowStatus extends Schema.Class<FlowStatus>("FlowStatus")({
   offline: Schema.optionalKey(Schema.Struct({ cluster: Schema.String, since: Schema.String })),
   /** Its site may be going offline or returning, so its state does not make the process unready yet. */
   isSettling: Schema.optionalKey(Schema.Boolean),
+  /** Such a flow waits while the process starts others, so nothing is known about its site yet. */
+  isQueued: Schema.optionalKey(Schema.Boolean),
   /** When each cluster last responded, in ISO 8601. Null if that is unknown. */
   contacts: Schema.Array(Schema.Struct({ cluster: Schema.String, at: Schema.NullOr(Schema.String) })),
   /** When the flow entered this state, in ISO 8601. */
@@ -212,7 +214,8 @@ const listSites = (flows: Flows): ReadonlySet<string> => new Set(flows.flatMap((
 const omitTroubledSites = (troubled: Flows, flows: Flows): Flows => {
   const notWorking = listSites(flows.filter(({ offline, state }) => state !== "running" || offline !== undefined))
   const working = listSites(flows).difference(notWorking)
-  return working.size >= listSites(troubled).size ? troubled.filter(({ site }) => site === undefined) : troubled
+  if (working.size < listSites(troubled).size) return troubled
+  return troubled.filter(({ isQueued, site }) => site === undefined || isQueued === true)
 }
 
 /**

@@ -152,13 +152,18 @@ const makeLauncher = Effect.fnUntraced(function*(
 ) {
   const { before = () => Effect.void } = options
   const awaitStartSlot = yield* makeStartSlots
+  const takeStartSlot = Effect.fnUntraced(function*({ state }: FlowHandle) {
+    state.startSlotAtMs = null
+    yield* awaitStartSlot(state.beganRunning.next)
+    state.startSlotAtMs = yield* Clock.currentTimeMillis
+  })
   const supervision: Supervision = {
     ...options,
     all,
     run: (handle) => {
       handle.state.url = running.url
       return Effect.flatMap(
-        Effect.andThen(awaitStartSlot, before(handle.flow.name)),
+        Effect.andThen(takeStartSlot(handle), before(handle.flow.name)),
         () => run(followFile(() => running.config), handle)
       )
     },

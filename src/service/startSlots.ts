@@ -1,6 +1,9 @@
 /**
  * Spreads the starts of many flows over time. Hundreds that start at once overload the process, so that all of them start late, and
- * their timeouts add more work. No start waits for another one's clusters, because those may be offline.
+ * their timeouts add more work.
+ *
+ * A flow releases its slot as soon as it runs, so a process that is busy with starts wastes no time between them. It also releases
+ * the slot once the process has time to spare: no start waits for another one's clusters, because those may be far away or offline.
  */
 import { Effect, type Scope, Semaphore } from "effect"
 import { nowMs } from "../kafka/wire/retry.ts"
@@ -20,12 +23,15 @@ const awaitSpareTime = Effect.gen(function*() {
   }
 })
 
-/** Returns the effect that waits until one more flow may start. */
-export const makeStartSlots: Effect.Effect<Effect.Effect<void>, never, Scope.Scope> = Effect.map(
-  Effect.scope,
-  (scope) => {
-    const slots = Semaphore.makeUnsafe(STARTS_AT_ONCE)
-    const passOn = Effect.forkIn(Effect.andThen(awaitSpareTime, slots.release(1)), scope)
-    return Effect.uninterruptibleMask((restore) => Effect.asVoid(Effect.andThen(restore(slots.take(1)), passOn)))
-  }
-)
+/** Waits until one more flow may start. `awaitRunning` completes when that flow runs. */
+export type AwaitStartSlot = (awaitRunning: Effect.Effect<void>) => Effect.Effect<void>
+
+export const makeStartSlots: Effect.Effect<AwaitStartSlot, never, Scope.Scope> = Effect.map(Effect.scope, (scope) => {
+  const slots = Semaphore.makeUnsafe(STARTS_AT_ONCE)
+  const releaseLater = (awaitRunning: Effect.Effect<void>) =>
+    Effect.forkIn(Effect.andThen(Effect.raceFirst(awaitRunning, awaitSpareTime), slots.release(1)), scope)
+  return (awaitRunning) =>
+    Effect.uninterruptibleMask((restore) =>
+      Effect.asVoid(Effect.andThen(restore(slots.take(1)), releaseLater(awaitRunning)))
+    )
+})

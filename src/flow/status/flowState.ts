@@ -18,6 +18,7 @@ import { LeftOutPeriods } from "./leftOut.ts"
 import { type FlowPeers, hasPeers, UNKNOWN_PEERS } from "./peers.ts"
 import { RecentRate } from "./recentRate.ts"
 import { TaskAges } from "./taskAges.ts"
+import { Signal } from "../../util/signal.ts"
 import { ThreadLoad } from "../../util/threadLoad.ts"
 import { hidesTopic, findDefinition, type FindingCode, isAboutService } from "../../catalog/catalog.ts"
 import { TransformCalls } from "./transformCalls.ts"
@@ -174,6 +175,9 @@ export class FlowState {
   readonly contacts = new ClusterContacts()
   /** For a flow with a site: when it was last seen to run unblocked, or to wait for that site. */
   settledAtMs = -Infinity
+  /** When its latest start got a slot (service/startSlots.ts). Null while it waits for one. */
+  startSlotAtMs: number | null = -Infinity
+  readonly beganRunning = new Signal()
   peers: FlowPeers = UNKNOWN_PEERS
   /** This process leads, and the control topic lacks its report about some groups. */
   hasUnreportedGroups = false
@@ -214,6 +218,7 @@ export class FlowState {
     if (this.state !== state) this.sinceMs = wallMs
     this.state = state
     this.problems.report(FLOW_STATE, reason === null ? [] : [reason])
+    if (state === "running") this.beganRunning.notify()
   }
 
   /** Why the flow is not running. */

@@ -9,7 +9,7 @@ import type { FlowHandle } from "../flowHandle.ts"
 import type { ReportedFlow } from "./facts.ts"
 
 type SiteHandle = Pick<FlowHandle, "flow" | "metrics" | "state">
-type SiteStatus = Pick<ReportedFlow, "contacts" | "isFailoverDisabled" | "isSettling" | "offline" | "site">
+type SiteStatus = Pick<ReportedFlow, "contacts" | "isFailoverDisabled" | "isQueued" | "isSettling" | "offline" | "site">
 
 /** A flow is blocked for a while before its site is known to be offline, and after that has returned. */
 const SETTLING_MS = 60_000
@@ -60,8 +60,11 @@ export const checkSites = (
     state.settledAtMs = wallMs
     return { ...shown, ...offline && { offline } }
   }
-  const isAwaited = state.state === "starting" && wallMs - state.sinceMs >= FIRST_CONTACT_MS &&
+  const isStarting = state.state === "starting"
+  const isQueued = isStarting && state.startSlotAtMs === null
+  const triedMs = wallMs - Math.max(state.sinceMs, state.startSlotAtMs ?? wallMs)
+  const isAwaited = isStarting && triedMs >= FIRST_CONTACT_MS &&
     sites.some((site) => state.contacts.find(site) === null)
   const isRecent = sites.length > 0 && state.state !== "failed" && wallMs - state.settledAtMs < SETTLING_MS
-  return { ...shown, ...(isAwaited || isRecent) && { isSettling: true } }
+  return { ...shown, ...isQueued && { isQueued }, ...(isAwaited || isRecent) && { isSettling: true } }
 }

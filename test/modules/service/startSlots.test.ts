@@ -3,15 +3,18 @@ import { Clock, Duration, Effect, Fiber } from "effect"
 import { TestClock } from "effect/testing"
 import { makeStartSlots } from "../../../src/service/startSlots.ts"
 
-/** Starts 24 flows, none of which ever finishes its start. Each timer fires `lateMs` late. */
-const startFlows = Effect.fnUntraced(function*(lateMs: number) {
+/** Starts 24 flows, each of which runs after `startMs`. Each timer of the slots fires `lateMs` late. */
+const startFlows = Effect.fnUntraced(function*(lateMs: number, startMs = Infinity) {
   const clock = yield* Clock.clockWith(Effect.succeed)
   const late = Object.assign(Object.create(clock), {
     sleep: (duration) => clock.sleep(Duration.sum(duration, Duration.millis(lateMs)))
   })
   const awaitSlot = yield* makeStartSlots
   let started = 0
-  const start = Effect.andThen(Effect.map(awaitSlot, () => started++), Effect.never)
+  const start = Effect.andThen(
+    Effect.map(awaitSlot(clock.sleep(Duration.millis(startMs))), () => started++),
+    Effect.never
+  )
   const fibers = yield* Effect.forEach(
     Array.from({ length: 24 }),
     () => Effect.forkScoped(Effect.provideService(start, Clock.Clock, late))
@@ -29,6 +32,12 @@ it.effect("a process without spare time starts its flows more slowly, but starts
   Effect.gen(function*() {
     const { countAfter } = yield* startFlows(100)
     assert.deepStrictEqual([yield* countAfter(5_000), yield* countAfter(2_000), yield* countAfter(6_000)], [8, 16, 24])
+  }))
+
+it.effect("a process without spare time starts the next flow as soon as one runs", () =>
+  Effect.gen(function*() {
+    const { countAfter } = yield* startFlows(100, 200)
+    assert.deepStrictEqual([yield* countAfter(100), yield* countAfter(200), yield* countAfter(200)], [8, 16, 24])
   }))
 
 it.effect("a flow that is stopped while it waits takes no slot", () =>
