@@ -54,7 +54,7 @@ it("pause, resume, skip and retire a flow of two processes", async () => {
     await until(async () => {
       await loadOrders()
       return both.every((one) => one.output().includes("paused until"))
-    }, { ...WAIT, what: "both processes to pause" })
+    }, { ...WAIT, what: () => `both processes to pause:\n${both.map((one) => one.output()).join("\n")}` })
     assert.lengthOf((await pausing).match(/confirmed by/g) ?? [], 2)
     const endsAtPause = await endOffsets(target, `east.${orders}`)
     await loadOrders()
