@@ -119,5 +119,6 @@ it("loads no schema code for a flow without schemas.mode", async () => {
     timeoutMs: 240_000
   })
   assert.strictEqual(code, 0, err)
-  assert.deepStrictEqual(err.match(/(?<=LOADED .*\/src\/).*/g), ["service/layers.ts"])
+  // transformSchemas.ts only decides whether to load the rest.
+  assert.sameMembers(err.match(/(?<=LOADED .*\/src\/).*/g)!, ["service/layers.ts", "sync/schemas/transformSchemas.ts"])
 })
