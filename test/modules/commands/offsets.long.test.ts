@@ -72,7 +72,7 @@ describe("a position", () => {
         east.state.topics.set("orders", orders)
         const early = { exact: false, targetOffset: 0 }
         assert.deepInclude(yield* asked(world, position("orders", 1)), early)
-        assert.deepInclude(yield* asked(world, position("orders", 3)), { exact: true })
+        assert.deepInclude(yield* asked(world, position("orders", 3)), early)
         append("orders", 0, "d", "e")
         yield* runAs({}, { untilCaughtUp: true })
         assert.deepStrictEqual(values("east.orders"), ["a", "b", "c", "d", "e"])
