@@ -2,9 +2,9 @@
  * Groups the symptoms that no outage explains by their cause, and gives each cause a headline and remedies. Pure.
  *
  * Symptoms share a cause if they are of one `kind`, have a link in common (symptoms.ts), or the first `explains` the other.
- * For example, orders-0 is blocked at a
- * record that is too large, and a minute later the failover check reports that orders is stalled. Both have the link "stalled orders".
- * The blocked partition comes first, so it gives the headline, the `evidence` and the remedy, and the stall is listed under it.
+ * For example, orders-0 is blocked at a record that is too large, and a minute later the failover check reports that orders is
+ * stalled. Both have the link "stalled orders". The blocked partition comes first, so it gives the headline, the `evidence` and the
+ * remedy, and the stall is listed under it.
  */
 import { findDefinition } from "../../catalog/catalog.ts"
 import type { Remedy } from "../../flow/findings/finding.ts"
