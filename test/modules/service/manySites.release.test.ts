@@ -171,13 +171,14 @@ describe("one service for many shops", () => {
           assert.notMatch(printed.replaceAll(/"\w+":/g, ""), FAILOVER_WORDS)
           assert.match(printed, new RegExp(`set enabled: false on flow ${name}, .*SIGHUP.* retire .*enable the flow`))
           file.configure([name], { enabled: false })
-          assert.strictEqual(yield* reload, `stopped ${name}`)
+          // A reload also restarts the shop's other flow, while that has failed.
+          assert.match(yield* reload, new RegExp(`^(restarted shop2-prices; )?stopped ${name}$`))
           const { code, err, out } = yield* runWords(/onceover retire [^"]+/.exec(printed)![0].split(" "))
           assert.strictEqual(code, 0, out + err)
           assert.notMatch(out, FAILOVER_WORDS)
           const setting = printed.includes("on.target.in.use: continue") ? { "on.target.in.use": "continue" } : {}
           file.configure([name], { enabled: undefined, ...setting })
-          assert.strictEqual(yield* reload, `started ${name}`)
+          assert.match(yield* reload, new RegExp(`^(restarted shop2-prices; )?started ${name}$`))
         }
         central.write("prices", "c")
         yield* sell("shop1", "shop2")
