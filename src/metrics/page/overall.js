@@ -4,7 +4,7 @@
 /** @typedef {StatusInput["flows"][number]} Flow */
 /** @typedef {Flow["summary"]["causes"][number]} Cause */
 
-export const TONES = { problem: "bad", risk: "warn", warning: "warn", ok: "good", unknown: "idle" }
+export const TONES = { problem: "bad", risk: "warn", warning: "warn", note: "idle", ok: "good", unknown: "idle" }
 
 /** More flows than this get the table. */
 export const MAX_UNTABULATED = 3
