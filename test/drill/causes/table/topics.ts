@@ -18,6 +18,11 @@ const denyAlterConfigs = (site: HealthySite) =>
     ))
   }))
 
+const rejectNewRetention = (site: HealthySite) => {
+  setRetention(site, "orders", 30 * DAY_MS)
+  return denyAlterConfigs(site)
+}
+
 const recreate = (site: HealthySite, topic: string): void => {
   removeTopic(site.cluster("primary"), topic)
   createTopic(site, site.topics.get(topic)!)
@@ -100,10 +105,7 @@ export const TOPICS: Causes = {
   "config-not-alterable": {
     code: "config-not-synced",
     scene: STANDBY,
-    begin: (site) => {
-      setRetention(site, "orders", 30 * DAY_MS)
-      return denyAlterConfigs(site)
-    },
+    begin: rejectNewRetention,
     repairedOn: GRANT
   },
   "control-topic-expires": {
@@ -152,10 +154,7 @@ export const TOPICS: Causes = {
   "aggregate-config-not-alterable": {
     code: "task-failed",
     scene: { naming: "prefix", settings: { "failover.enabled": false } },
-    begin: (site) => {
-      setRetention(site, "orders", 30 * DAY_MS)
-      return denyAlterConfigs(site)
-    },
+    begin: rejectNewRetention,
     repairedOn: GRANT
   },
   "schema-rejected": {
