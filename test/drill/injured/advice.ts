@@ -35,7 +35,8 @@ export const runCommand = (site: HealthySite, ...args: ReadonlyArray<string>) =>
 
 export const runKafkaTool = (site: HealthySite, words: ReadonlyArray<string>): void => {
   const option = (name: string): string => words.includes(name) ? words[words.indexOf(name) + 1]! : ""
-  const side = SIDES.find((one) => site.embedded[one].bootstrap.includes(option("--bootstrap-server")))!
+  const addresses = new Set(option("--bootstrap-server").split(","))
+  const side = SIDES.find((one) => addresses.isSubsetOf(new Set(site.embedded[one].bootstrap.split(","))))!
   const { acls, state } = site.embedded[side]
   site.note(words.join(" "))
   if (words[0] === "kafka-acls.sh") return runAclCommand({ [side]: acls }, words)
