@@ -157,7 +157,7 @@ export class FlowStatus extends Schema.Class<FlowStatus>("FlowStatus")({
   offline: Schema.optionalKey(Schema.Struct({ cluster: Schema.String, since: Schema.String })),
   /** Its site may be going offline or returning, so its state does not make the process unready yet. */
   isSettling: Schema.optionalKey(Schema.Boolean),
-  /** Such a flow waits while the process starts others, so nothing is known about its site yet. */
+  /** The flow has not begun to start, because the process is starting others. Nothing is known about its site yet. */
   isQueued: Schema.optionalKey(Schema.Boolean),
   /** When each cluster last responded, in ISO 8601. Null if that is unknown. */
   contacts: Schema.Array(Schema.Struct({ cluster: Schema.String, at: Schema.NullOr(Schema.String) })),

@@ -26,7 +26,7 @@ const isOutageShared = (name: string, { peers, transformCalls }: FlowState): boo
   return failing.some(({ hasWorked }) => hasWorked) || (isEverywhere && transformCalls.isFailureTemporary(name))
 }
 
-/** A restart or a reload also ends the finding records-failing, which has the command for each topic. */
+/** The finding records-failing prints these commands too, but it ends with the restart that corrects the transform. */
 const REPLAY_DEAD_LETTERS = { text: "Then mirror the dead-lettered records of each topic with replay --dead-letters" }
 
 /** A flow that is not running has its own finding. */

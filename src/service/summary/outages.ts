@@ -57,7 +57,7 @@ const findOutage = (outages: ReadonlyArray<Outage>, { finding, follows }: Sympto
   const isLater = ({ sinceMs }: Outage) => findOnset(finding) >= sinceMs - DETECTION_MS
   // This code can follow only one of the two clusters, so even the outage of one broker there explains it.
   if (follows.length === 1) return possible.find((outage) => isNamed(outage) || isLater(outage))
-  // Anything can wait for one broker, except a blockage that has its own remedy.
+  // The outage of one broker can explain any later finding, except a blocked flow or partition that has its own remedy.
   const isOwn = findDefinition(finding.code)?.blocks !== undefined && finding.remedies.length > 0
   return possible.find(isNamed) ?? possible.find((outage) => (outage.isTotal || !isOwn) && isLater(outage))
 }
