@@ -17,7 +17,7 @@ items:
     labels:
       app.kubernetes.io/name: onceover
       app.kubernetes.io/instance: onceover
-      app.kubernetes.io/version: "0.12.0"
+      app.kubernetes.io/version: "0.13.0"
   spec:
     podSelector:
       matchLabels:
@@ -44,7 +44,7 @@ items:
     labels:
       app.kubernetes.io/name: onceover
       app.kubernetes.io/instance: onceover
-      app.kubernetes.io/version: "0.12.0"
+      app.kubernetes.io/version: "0.13.0"
   spec:
     maxUnavailable: 1
     # A pod that is not ready mirrors nothing: a drain of its node need not wait for it.
@@ -61,7 +61,7 @@ items:
     labels:
       app.kubernetes.io/name: onceover
       app.kubernetes.io/instance: onceover
-      app.kubernetes.io/version: "0.12.0"
+      app.kubernetes.io/version: "0.13.0"
   data:
     onceover.yaml: &config |
       clusters:
@@ -90,7 +90,7 @@ items:
     labels:
       app.kubernetes.io/name: onceover
       app.kubernetes.io/instance: onceover
-      app.kubernetes.io/version: "0.12.0"
+      app.kubernetes.io/version: "0.13.0"
   spec:
     clusterIP: None
     # The page says why a pod is not ready: it must be reachable then too.
@@ -108,7 +108,7 @@ items:
     labels:
       app.kubernetes.io/name: onceover
       app.kubernetes.io/instance: onceover
-      app.kubernetes.io/version: "0.12.0"
+      app.kubernetes.io/version: "0.13.0"
   spec:
     scaleTargetRef: { apiVersion: apps/v1, kind: StatefulSet, name: onceover }
     minReplicas: 2
@@ -139,7 +139,7 @@ items:
     labels:
       app.kubernetes.io/name: onceover
       app.kubernetes.io/instance: onceover
-      app.kubernetes.io/version: "0.12.0"
+      app.kubernetes.io/version: "0.13.0"
   spec:
     serviceName: onceover
     # A pod that is not ready (its target is down, say) must not keep the others from starting.
@@ -153,7 +153,7 @@ items:
         labels:
           app.kubernetes.io/name: onceover
           app.kubernetes.io/instance: onceover
-          app.kubernetes.io/version: "0.12.0"
+          app.kubernetes.io/version: "0.13.0"
         annotations:
           onceover/config: *config
           prometheus.io/path: /metrics
@@ -199,7 +199,7 @@ items:
               httpGet: { path: /health/ready, port: http }
               periodSeconds: 5
               timeoutSeconds: 5
-            image: "registry.example.org/onceover:0.12.0"
+            image: "registry.example.org/onceover:0.13.0"
             imagePullPolicy: IfNotPresent
             # Commands can name the file as the manual does: onceover.yaml.
             workingDir: /etc/onceover
@@ -242,7 +242,7 @@ items:
     labels:
       app.kubernetes.io/name: onceover
       app.kubernetes.io/instance: onceover
-      app.kubernetes.io/version: "0.12.0"
+      app.kubernetes.io/version: "0.13.0"
   spec:
     suspend: true
     schedule: "@yearly"
@@ -259,7 +259,7 @@ items:
             labels:
               app.kubernetes.io/instance: onceover
               app.kubernetes.io/name: onceover-command
-              app.kubernetes.io/version: 0.12.0
+              app.kubernetes.io/version: 0.13.0
           spec:
             restartPolicy: Never
             automountServiceAccountToken: false
@@ -276,7 +276,7 @@ items:
             containers:
               - name: onceover
                 args: ["check", "onceover.yaml"]
-                image: "registry.example.org/onceover:0.12.0"
+                image: "registry.example.org/onceover:0.13.0"
                 imagePullPolicy: IfNotPresent
                 # Commands can name the file as the manual does: onceover.yaml.
                 workingDir: /etc/onceover
