@@ -1,14 +1,10 @@
 /** The operator commands against two running processes, on real brokers. */
-import { Effect } from "effect"
 import { assert, it } from "vitest"
-import { parseCommandLine } from "../../../src/cli/commandLine.ts"
-import { loadPipeline } from "../../../src/cli/commands.ts"
-import { program } from "../../../src/cli/program.ts"
 import { createTopic, endOffsets, listTopics } from "../../kit/admin.ts"
 import { readTopics } from "../../kit/auditor.ts"
 import { load, makeRecords } from "../../kit/loader.ts"
 import { assertOrdered, judge } from "../../kit/mirror.ts"
-import { mirrorConfig, startOnceover } from "../../kit/onceover.ts"
+import { mirrorConfig, runOnceover, startOnceover } from "../../kit/onceover.ts"
 import { sharedClusters, unique } from "../../kit/shared.ts"
 import { until } from "../../kit/until.ts"
 
@@ -25,13 +21,7 @@ it("pause, resume, skip and retire a flow of two processes", async () => {
   const [first, second] = await Promise.all([startOnceover({ config }), startOnceover({ config })])
   const both = [first, second]
   const cli = async (code: number, command: string, ...options: ReadonlyArray<string>): Promise<string> => {
-    let output = ""
-    const print = (text: string): void => void (output += text)
-    const io = { env: {}, out: print, err: print, terminals: { out: false, err: false }, screen: null }
-    const line = parseCommandLine([command, first.configFile, ...options])
-    const exitCode = await Effect.runPromise(
-      program(line, { ...io, pipeline: loadPipeline, setShutdownTimeout: () => {} })
-    )
+    const { code: exitCode, output } = await runOnceover({ config, args: [command, ...options] })
     assert.strictEqual(exitCode, code, output)
     return output
   }
