@@ -3,6 +3,7 @@
  *
  *   --sites 4,40,100   the numbers of sites
  *   --mirror onceover  or mm2
+ *   --processes 1      how many processes run the file. Memory, cores and starts are those of the first
  *   --kafka real       or embedded: what the centre and the first site run. The other sites are always embedded
  *   --flow KEY=VALUE   a setting for onceover's flows, such as group.protocol=consumer
  *   --settle 90        the seconds between the last record and the window
@@ -22,19 +23,21 @@ import { until } from "../test/kit/until.ts"
 import { cpuSeconds, peakMb, resetPeak } from "./proc.ts"
 import { describeConditions } from "./results.ts"
 import { type Site, startSite } from "./sites/clusters.ts"
-import { type Chain, type ChainMirror, MIRRORS, PRICES, SALES } from "./sites/mirrors.ts"
+import { type Chain, type ChainMirror, MIRRORS, PRICES, SALES, START_TIMEOUT_MS } from "./sites/mirrors.ts"
 
 const PARTITIONS = 3
 const MIRROR_TITLES = { onceover: "onceover", mm2: "MirrorMaker 2" }
 const COLUMNS = [
   "mirror",
   "sites",
+  "processes",
   "one site's link",
   "requests/s to the centre for each site",
   "their traffic",
   "memory",
   "cores",
-  "start"
+  "first start",
+  "restart"
 ]
 const API_NAMES = new Map(makeHandlers(true, true).values().map(({ api }) => [api.key, api.name]))
 
@@ -42,6 +45,7 @@ const { values } = parseArgs({
   options: {
     sites: { type: "string", default: "4,40,100" },
     mirror: { type: "string", default: "onceover" },
+    processes: { type: "string", default: "1" },
     kafka: { type: "string", default: "real" },
     flow: { type: "string", multiple: true, default: [] },
     settle: { type: "string", default: "90" },
@@ -50,10 +54,10 @@ const { values } = parseArgs({
   }
 })
 const counts = values.sites.split(",").map(Number)
-const [settleSeconds, seconds] = [Number(values.settle), Number(values.seconds)]
+const [processes, settleSeconds, seconds] = [Number(values.processes), Number(values.settle), Number(values.seconds)]
 const { mirror: mirrorName } = values
-if (![...counts, settleSeconds, seconds].every((value) => Number.isInteger(value) && value > 0)) {
-  throw new Error("--sites, --settle and --seconds take whole numbers above 0")
+if (![...counts, processes, settleSeconds, seconds].every((value) => Number.isInteger(value) && value > 0)) {
+  throw new Error("--sites, --processes, --settle and --seconds take whole numbers above 0")
 }
 if (mirrorName !== "onceover" && mirrorName !== "mm2") throw new Error("--mirror must be onceover or mm2")
 if (!["real", "embedded"].includes(values.kafka)) throw new Error("--kafka must be real or embedded")
@@ -74,7 +78,7 @@ const awaitCopies = async ({ centre, sites }: Chain, mirror: ChainMirror): Promi
   for (const [cluster, topic] of copies) {
     await until(async () => (await endOffsets(cluster, topic)).filter((end) => end > 0).length === PARTITIONS, {
       what: () => `${topic} on ${cluster.alias}; the mirror's output ends with\n${mirror.output().slice(-3_000)}`,
-      timeoutMs: 600_000,
+      timeoutMs: START_TIMEOUT_MS,
       everyMs: 1_000
     })
     log(`${topic} is on ${cluster.alias}`)
@@ -84,6 +88,13 @@ const awaitCopies = async ({ centre, sites }: Chain, mirror: ChainMirror): Promi
 const describeStart = ({ pid }: ChainMirror, startedMs: number): string =>
   `${((performance.now() - startedMs) / 1_000).toFixed(0)} s, ${cpuSeconds(pid).toFixed(0)} CPU seconds, ` +
   `${peakMb(pid).toFixed(0)} MB`
+
+const measureRestart = async ({ replace }: ChainMirror): Promise<string> => {
+  if (replace === undefined) return "-"
+  const next = await replace()
+  const startedMs = performance.now()
+  return await next.untilReady().then(() => describeStart(next, startedMs)).finally(next.stop)
+}
 
 const sumTraffic = ({ meter }: Site, field: "bytes" | "requests"): number =>
   meter.apis.values().reduce((sum, api) => sum + api[field], 0) / seconds
@@ -105,6 +116,7 @@ const measureWindow = async ({ centre, sites }: Chain, site: Site, { pid }: Chai
   return [
     MIRROR_TITLES[mirrorName],
     sites.length,
+    processes,
     `${(sumTraffic(site, "bytes") / 1_000).toFixed(2)} kB/s, ${site.meter.connections} connections`,
     (sumTraffic(centre, "requests") / sites.length).toFixed(2),
     `${(sumTraffic(centre, "bytes") / sites.length / 1_000).toFixed(2)} kB/s`,
@@ -130,12 +142,14 @@ const measure = Effect.fnUntraced(function*(count: number) {
     log(`starting ${mirrorName} for ${count} sites`)
     const startedMs = performance.now()
     const mirror = await MIRRORS[mirrorName](chain)
+    const all = [mirror]
     try {
       await awaitCopies(chain, mirror)
       const start = describeStart(mirror, startedMs)
-      return `${await measureWindow(chain, first, mirror)} | ${start}`
+      while (all.length < processes) all.push(await MIRRORS[mirrorName](chain))
+      return [await measureWindow(chain, first, mirror), start, await measureRestart(mirror)].join(" | ")
     } finally {
-      await mirror.stop()
+      await Promise.all(all.map(({ stop }) => stop()))
     }
   })
 }, Effect.scoped)

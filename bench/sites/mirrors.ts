@@ -1,6 +1,7 @@
 /** The two mirrors, each with a flow from every site for its sales, and one to it for the prices. */
 import { startMirrorMaker } from "../../test/kit/mirrorMaker.ts"
 import { startOnceover } from "../../test/kit/onceover.ts"
+import { until } from "../../test/kit/until.ts"
 import type { Site } from "./clusters.ts"
 
 export const SALES = "sales"
@@ -17,7 +18,15 @@ export interface ChainMirror {
   readonly pid: number
   readonly output: () => string
   readonly stop: () => Promise<void>
+  /** Stops the process as a rolling update does, and starts another. MirrorMaker 2 has no readiness to wait for. */
+  readonly replace?: () => Promise<Replacement>
 }
+
+export interface Replacement extends ChainMirror {
+  readonly untilReady: () => Promise<unknown>
+}
+
+export const START_TIMEOUT_MS = 600_000
 
 const listFlows = ({ centre, sites }: Chain) =>
   sites.flatMap(({ alias }) => [
@@ -25,11 +34,23 @@ const listFlows = ({ centre, sites }: Chain) =>
     { source: centre.alias, target: alias, topics: PRICES }
   ])
 
-const startOwn = async (chain: Chain): Promise<ChainMirror> => {
+const startOwn = async (chain: Chain): Promise<Replacement> => {
   const clusters = [chain.centre, ...chain.sites].map(({ alias, metered }) => [alias, { "bootstrap.servers": metered }])
   const flows = listFlows(chain).map((flow) => ({ ...flow, "failover.enabled": false, ...chain.flow }))
-  const { dispose, output, pid } = await startOnceover({ config: { clusters: Object.fromEntries(clusters), flows } })
-  return { pid, output, stop: dispose }
+  const config = { clusters: Object.fromEntries(clusters), flows }
+  const { dispose, exit, get, kill, output, pid } = await startOnceover({ config })
+  const isReady = async () => (await get("/health/ready")).status === 200
+  return {
+    pid,
+    output,
+    stop: dispose,
+    untilReady: () => until(isReady, { what: "the process to be ready", timeoutMs: START_TIMEOUT_MS, everyMs: 1_000 }),
+    replace: async () => {
+      await kill("SIGTERM")
+      await exit()
+      return startOwn(chain)
+    }
+  }
 }
 
 /** As in Kafka's connect-mirror-maker.sh. A larger heap would only fill with garbage. */
