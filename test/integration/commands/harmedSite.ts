@@ -138,7 +138,8 @@ const expireMergedCopies = async ({ east, west }: Site): Promise<void> => {
   await until(hasDepotRetention, { ...WAIT, what: "the depot's flow to create sales" })
   await createTopic(east, "shop-sales", { configs: { "retention.ms": `${30 * DAY_MS}` } })
   await load(east, [{ topic: "shop-sales", partition: 0, value: "old sale", timestamp: Date.now() - 2 * DAY_MS }])
-  await untilValues(west, "sales", ["old sale"])
+  // The broker may delete this copy before a consumer can read it, so the wait is for the record's offset and its marker's.
+  await until(async () => (await endOffsets(west, "sales"))[0]! >= 2, { ...WAIT, what: "the old sale's copy" })
   await until(hasDepotRetention, { ...WAIT, what: "sales to keep the depot's retention" })
   await deleteRecords(west, "sales", 0, (await endOffsets(west, "sales"))[0]!)
   await produce(east, "shop-sales", "new sale")
