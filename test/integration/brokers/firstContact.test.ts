@@ -151,7 +151,11 @@ const ROWS: ReadonlyArray<Row> = [
     name: "a target without CreateTopics",
     source: ["compose"],
     target: ["otherCompose", { without: ["CreateTopics"] }],
-    refusals: [["check", /does not support CreateTopics.*Create\s+the\s+topic/s, "own topic"]],
+    refusals: [[
+      "check",
+      /does not support CreateTopics.*To create the topic yourself.*kafka-topics\.sh/s,
+      "own topic"
+    ]],
     passesWith: AT_LEAST_ONCE
   },
   {
@@ -302,7 +306,7 @@ const testRow = async (row: Row): Promise<void> => {
         what: `${command} to fail`
       })
       assert.strictEqual(code, 1, text)
-      assert.match(text, names)
+      assert.match(text, names, text)
       assert.notMatch(text, MISLEADING)
       await contact.remedies[remedy](text)
     }

@@ -153,7 +153,7 @@ describe.concurrent("failover readiness", () => {
       yield* world.runAs({ "topic.mapping": { orders: "old-orders" } }, { untilCaughtUp: true })
       world.east.state.groups.delete("app")
       const { awaitVerdict } = yield* startWatching(world)
-      assert.deepStrictEqual(listOpen((yield* awaitVerdict("flow", false)).findings), ["differences flow"])
+      assert.deepStrictEqual(listOpen((yield* awaitVerdict("flow", false)).findings), ["copy-incomplete flow"])
       yield* succeed(world.toWords("replay --topic orders --from earliest --yes"))
       yield* awaitVerdict("flow", true)
       assert.deepStrictEqual(world.values("orders"), ["a", "b", "c"])
