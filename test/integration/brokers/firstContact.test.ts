@@ -330,7 +330,8 @@ describe("first contact", () => {
     Promise.all([openEnd(["compose"]), openEnd(["otherCompose"]), import("../../../src/commands/check/check.ts")])
   )
 
-  for (const row of ROWS) it.concurrent(row.name, () => testRow(row))
+  // One row at a time, because a refusal's time should not include the work of other rows in this process.
+  for (const row of ROWS) it(row.name, () => testRow(row))
 
   it("a source with Kafka's defaults, with its configs and without", async () => {
     for (
