@@ -131,7 +131,8 @@ describe("the chart", () => {
     [{ config, instanceIdPrefix: "x".repeat(90) }, "shorten instanceIdPrefix"],
     [{ config, livenessProbe: { periodSecs: 1 } }, "periodSecs"],
     [{ config, replicaCount: 3 }, "replicaCount"],
-    [{ config, serviceAccount: { annotations: { a: "b" } } }, "serviceAccount.annotations needs"]
+    [{ config, serviceAccount: { annotations: { a: "b" } } }, "serviceAccount.annotations needs"],
+    [{ config: minimal(), autoscaling: { lagPerPod: 1 } }, "autoscaling.lagPerPod is set, but this chart scales by"]
   ])("names the value that it rejects: %j", async (values, message) => {
     const { code, stderr } = await runHelm(values)
     assert.notStrictEqual(code, 0)

@@ -1,8 +1,11 @@
 {{- /* What values.schema.json cannot check, or would reject without a name and a remedy. */ -}}
 {{- define "onceover.checkValues" -}}
 {{- /* --reuse-values leaves out the defaults that are new in this chart, such as the probes' timings. */ -}}
-{{- if not (and .Values.serviceAccount .Values.prometheusRule .Values.networkPolicy) }}
+{{- if not (and .Values.serviceAccount .Values.prometheusRule .Values.networkPolicy .Values.autoscaling.lagSeconds) }}
 {{- fail "the values lack this chart's defaults; upgrade with --reset-then-reuse-values instead of --reuse-values" }}
+{{- end }}
+{{- if hasKey .Values.autoscaling "lagPerPod" }}
+{{- fail "autoscaling.lagPerPod is set, but this chart scales by autoscaling.lagSeconds; remove it, and give the Prometheus adapter the rule in deploy/README.md" }}
 {{- end }}
 {{- if .Values.configFile }}
 {{- include "onceover.checkConfigFile" . }}
