@@ -40,18 +40,20 @@ const drawScene = (dice: Dice): Scene => {
   const init = dice.chance(0.65) ? dice.pick(["migration", "recovery"] as const) : undefined
   const varied = VARIATIONS.filter(([withInit, byHand]) => dice.chance(init === undefined ? byHand : withInit))
   const mode = dice.chance(0.15) ? dice.pick(MODES) : {}
+  const settings: Settings = Object.assign({}, ...varied.map(([, , one]) => one), mode)
+  const isUnordered = settings["delivery.guarantee"] === "at-least-once" && settings["group.protocol"] !== "consumer"
   return {
     layout: "neighbors",
     init,
-    settings: Object.assign({}, ...varied.map(([, , settings]) => settings), mode) as Settings,
+    settings,
     namesTopics: dice.chance(0.2),
     hasEmptyTargets: dice.chance(0.25),
     startsLate: dice.chance(0.2),
     sharesPrincipal: dice.chance(0.3),
     grantsPrefixes: dice.chance(0.3),
     hasTwoProcesses: dice.chance(0.1),
-    // Equal offsets cannot mirror a compacted topic.
-    compactsOrders: dice.chance(0.3) && mode["offsets"] !== "equal"
+    // A flow refuses a compacted topic if it has equal offsets, or does not keep partition order.
+    compactsOrders: dice.chance(0.3) && mode["offsets"] !== "equal" && !isUnordered
   }
 }
 
