@@ -3,7 +3,9 @@ import { PROCESS_TABLE } from "../interruptions/tables.ts"
 import { readCell } from "../publishedTables.ts"
 import { TABLES, TITLES } from "../report.ts"
 
-export const MIRRORS = ["onceover", "mm2", "mm2-eos"] as const
+/** onceover and MirrorMaker 2 with the same guarantee. */
+const PAIRS = [["onceover", "mm2-eos"], ["at-least-once", "mm2"]] as const
+export const MIRRORS = PAIRS.flat()
 export type Mirror = (typeof MIRRORS)[number]
 
 export interface Measure {
@@ -19,11 +21,13 @@ export interface Bar {
   /** The number as it is published. */
   readonly text: string
   readonly value: number
+  /** It is onceover's, and worse than that of MirrorMaker 2 with the same guarantee. */
+  readonly isLost: boolean
 }
 
 export interface Panel extends Measure {
   /** One for each row of the section. */
-  readonly groups: ReadonlyArray<{ readonly bars: ReadonlyArray<Bar>; readonly isLost: boolean }>
+  readonly groups: ReadonlyArray<{ readonly bars: ReadonlyArray<Bar> }>
 }
 
 export interface Section {
@@ -39,7 +43,12 @@ interface RowSpec {
   readonly columns: Readonly<Partial<Record<Mirror, string>>>
 }
 
-const COLUMNS: RowSpec["columns"] = { onceover: TITLES.share, mm2: TITLES.mm2, "mm2-eos": TITLES["mm2-eos"] }
+const COLUMNS: RowSpec["columns"] = {
+  onceover: TITLES.share,
+  "mm2-eos": TITLES["mm2-eos"],
+  "at-least-once": TITLES["at-least-once"],
+  mm2: TITLES.mm2
+}
 
 const replicated = (load: string): RowSpec => ({
   row: `${load}, three replicas`,
@@ -85,21 +94,21 @@ const SECTIONS: ReadonlyArray<{ title: string; rows: ReadonlyArray<RowSpec>; mea
 const readBar = (mirror: Mirror, cell: string): Bar => {
   const [, text] = /^([\d.]+) \S+$/.exec(cell) ?? []
   if (text === undefined) throw new Error(`the cell "${cell}" is not one figure with its unit`)
-  return { mirror, text, value: Number(text) }
+  return { mirror, text, value: Number(text), isLost: false }
 }
 
 /** Fails for a row without a comparison, so that a row in which onceover loses cannot drop out unnoticed. */
 const readGroup = (page: string, { columns, row }: RowSpec, { better, table }: Measure): Panel["groups"][number] => {
-  const bars = MIRRORS.flatMap((mirror) => {
-    const column = columns[mirror]
-    const cell = column === undefined ? null : readCell(page, { table, row, column })
-    return cell === null ? [] : [readBar(mirror, cell)]
-  })
-  const [own, ...others] = bars
-  if (own?.mirror !== "onceover" || others.length === 0) {
+  const read = (mirror: Mirror): Bar => {
+    const cell = readCell(page, { table, row, column: columns[mirror] ?? "" })
+    if (cell !== null) return readBar(mirror, cell)
     throw new Error(`the README's chart needs figures of onceover and of MirrorMaker 2 in the row "${row}"`)
   }
-  return { bars, isLost: others.some(({ value }) => better === "higher" ? value > own.value : value < own.value) }
+  const bars = PAIRS.filter(([own]) => own in columns).flatMap(([ownMirror, peerMirror]) => {
+    const [own, peer] = [read(ownMirror), read(peerMirror)]
+    return [{ ...own, isLost: better === "higher" ? peer.value > own.value : peer.value < own.value }, peer]
+  })
+  return { bars }
 }
 
 export const readComparison = (page: string): ReadonlyArray<Section> =>

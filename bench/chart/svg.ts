@@ -15,8 +15,9 @@ const LEGEND_HEIGHT = 34
 
 const NAMES: Readonly<Record<Mirror, string>> = {
   onceover: "onceover, exactly-once",
-  mm2: "MirrorMaker 2, at-least-once",
-  "mm2-eos": "MirrorMaker 2, exactly-once"
+  "mm2-eos": "MirrorMaker 2, exactly-once",
+  "at-least-once": "onceover, at-least-once",
+  mm2: "MirrorMaker 2, at-least-once"
 }
 
 const STYLE = `<style>
@@ -24,7 +25,7 @@ svg { font: 13px -apple-system, "Segoe UI", Helvetica, Arial, sans-serif; fill: 
 .page { fill: #ffffff } .rule { stroke: #d1d9e0 }
 .heading { font-weight: 600; font-size: 14px } .note { fill: #59636e; font-size: 12px; font-weight: 400 }
 .number { font-size: 12px } .lost { fill: #a8350a; font-weight: 600 }
-.onceover { fill: #2f81f7 } .mm2 { fill: #c2c9d1 } .mm2-eos { fill: #7d8791 }
+.onceover { fill: #2f81f7 } .at-least-once { fill: #96c3ff } .mm2 { fill: #c2c9d1 } .mm2-eos { fill: #7d8791 }
 @media (prefers-color-scheme: dark) {
   svg { fill: #f0f6fc }
   .page { fill: #0d1117 } .rule { stroke: #3d444d }
@@ -40,7 +41,7 @@ const element = (name: string, attributes: Readonly<Record<string, string | numb
 
 const drawLegend = (): Array<string> =>
   MIRRORS.flatMap((mirror, n) => {
-    const x = MARGIN + n * 250
+    const x = MARGIN + n * 205
     return [
       element("rect", { class: mirror, x, y: MARGIN, width: BAR_HEIGHT, height: BAR_HEIGHT }),
       element("text", { x: x + 18, y: MARGIN + 11 }, NAMES[mirror])
@@ -50,17 +51,16 @@ const drawLegend = (): Array<string> =>
 /** The axis starts at 0. `tops` has the top of each row. */
 const drawPanel = ({ groups }: Panel, x: number, tops: ReadonlyArray<number>): Array<string> => {
   const scale = PLOT_WIDTH / Math.max(...groups.flatMap(({ bars }) => bars.map(({ value }) => value)))
-  return groups.flatMap(({ bars, isLost }, row) =>
+  return groups.flatMap(({ bars }, row) =>
     bars.flatMap((bar, n) => {
       const y = (tops[row] ?? 0) + n * BAR_STEP
       const middle = y + BAR_HEIGHT / 2
-      const isMarked = isLost && bar.mirror === "onceover"
       return [
         element("rect", { class: bar.mirror, x, y, width: bar.value * scale, height: BAR_HEIGHT }),
         element(
           "text",
-          { class: isMarked ? "number lost" : "number", x: x + bar.value * scale + 5, y: middle + 4 },
-          isMarked ? `${bar.text} (worse)` : bar.text
+          { class: bar.isLost ? "number lost" : "number", x: x + bar.value * scale + 5, y: middle + 4 },
+          bar.isLost ? `${bar.text} (worse)` : bar.text
         )
       ]
     })
@@ -96,7 +96,7 @@ export const drawChart = (sections: ReadonlyArray<Section>): string => {
     body.push(...parts)
     height = bottom
   }
-  const note = "Each bar is the median of three rounds. A missing bar was not measured."
+  const note = "Each bar is the median of three rounds. At-least-once, onceover runs in consumer mode."
   body.push(element("text", { class: "note", x: MARGIN + LABEL_WIDTH, y: height + 10 }, note))
   height += MARGIN + 6
   const content = [
