@@ -96,7 +96,7 @@ export const drawChart = (sections: ReadonlyArray<Section>): string => {
     body.push(...parts)
     height = bottom
   }
-  const note = "Each bar is the median of three rounds. At-least-once, onceover runs in consumer mode."
+  const note = "Each bar is the median of three rounds. The at-least-once bars of onceover use consumer mode."
   body.push(element("text", { class: "note", x: MARGIN + LABEL_WIDTH, y: height + 10 }, note))
   height += MARGIN + 6
   const content = [
