@@ -28,13 +28,14 @@ import { isTopicId } from "../kafka/wire/topicId.ts"
 import type { ConnectedFlow } from "./connectedFlow.ts"
 import type { MirroredTopic, TopicProblem } from "./selectTopics.ts"
 import { findDirectTargetId, findTargetId, listChosenRoutes, listStoredRoutes } from "../flow/state/routes.ts"
-import { readControlTopic, type UnreadFlow } from "../flow/control/otherControlTopics.ts"
+import { type FlowRecords, readControlTopic, type UnreadFlow } from "../flow/control/otherControlTopics.ts"
 import { isSameCluster, mayBeSameCluster } from "../config/sameCluster.ts"
 import { indexOwnership } from "../flow/state/ownership.ts"
-import { findEarlierPauses } from "../flow/state/upgrade.ts"
+import { findEarlierPauses, listSourceClusters } from "../flow/state/upgrade.ts"
 import { listEverStoredTopics } from "../flow/state/identities.ts"
 import { dropsAll, isRerouted, listOtherRoutes } from "../mirror/transforms/routed.ts"
 import { makeSelectionFilter, mayFilterCopies, readProfile } from "./flowProfile.ts"
+import { readRecentFlows } from "./otherFlows.ts"
 import { needsProvenance } from "./provenance.ts"
 
 type SearchingFlow = Pick<ConnectedFlow, "clusters" | "config" | "controlLog" | "flow">
@@ -52,7 +53,7 @@ export interface FlowLoop {
 }
 
 /** The search must not hold up a topic refresh while a broker of the source is silent. */
-const GROUP_TIMEOUT = "1 second"
+const REQUEST_TIMEOUT = "1 second"
 const CONCURRENCY = 8
 
 /** Applies `passesOnCopies` to the settings of a running flow. Returns undefined if they do not show it. */
@@ -187,7 +188,7 @@ const findLoopWith = Effect.fnUntraced(function*(
   lacksHeader: (topic: MirroredTopic) => boolean
 ) {
   const { clusters, controlLog, flow } = searching
-  const response = yield* Effect.option(Effect.timeout(readRunningSettings(clusters.source, name), GROUP_TIMEOUT))
+  const response = yield* Effect.option(Effect.timeout(readRunningSettings(clusters.source, name), REQUEST_TIMEOUT))
   // Without a response, the flow may be running, with unknown settings.
   const settings = Option.getOrElse(response, (): SharedSettings => ({}))
   const state: OtherState = Option.isNone(response) ? "no response" : settings === null ? "stopped" : "running"
@@ -233,6 +234,24 @@ const listChosenTargets = (
 }
 
 /**
+ * Leaves out the flows that have stored another source than this flow's target. A centre has the control topics of all its sites'
+ * flows, so requesting each one's group would cost the square of their number. A flow whose source has changed since the last read
+ * has restarted, and so has made this check itself.
+ */
+const omitThirdClusters = Effect.fnUntraced(function*({ clusters }: SearchingFlow, names: ReadonlyArray<string>) {
+  // A few groups cost less than the control topics.
+  if (names.length <= CONCURRENCY) return names
+  const others = yield* Effect.option(Effect.timeout(readRecentFlows(clusters.source), REQUEST_TIMEOUT))
+  if (Option.isNone(others)) return names
+  const hasOtherSource = ({ records }: FlowRecords): boolean => {
+    const sources = listSourceClusters(records)
+    return sources.size > 0 && !sources.has(clusters.targetId)
+  }
+  const omitted = new Set(others.value.flows.filter(hasOtherSource).map(({ name }) => name))
+  return names.filter((name) => !omitted.has(name))
+})
+
+/**
  * Checks every flow that has a control topic on the source. `onSource` has the names of all source topics. With `includesPossible`, it
  * also returns the loops that one of this flow's transforms may prevent by dropping the copies.
  */
@@ -246,7 +265,7 @@ export const findLoops = (
   const isExempt = flow.reverses !== undefined || offsetModeOf(flow).resumesFromTarget || topics.length === 0
   // If both aliases name one cluster, the source has this flow's own control topic too.
   const own = [oppositeOf(flow).name, ...clusters.sourceId === clusters.targetId ? [flow.name] : []]
-  // A centre has the control topics of all its sites' flows. Requesting each one's group would cost the square of their number.
+  // The file shows this without a request, once the process has connected to that cluster.
   const isFromThirdCluster = ({ enabled, source, target }: ResolvedFlow): boolean =>
     enabled && isSameCluster(config, target, flow.source) && !mayBeSameCluster(config, source, flow.target)
   const excluded = new Set([...own, ...config.flows.filter(isFromThirdCluster).map(({ name }) => name)])
@@ -258,11 +277,11 @@ export const findLoops = (
     (!flow.control.provenance || clusters.sourceId !== clusters.targetId)
   const chosen = includesPossible ? listChosenTargets(searching.controlLog.cached(), topics) : []
   const routes = [...topics, ...listOtherRoutes(topics), ...chosen]
-  return Effect.forEach(
-    others.filter((name) => !excluded.has(name)),
-    (name) => findLoopWith(searching, routes, name, lacksHeader),
-    { concurrency: CONCURRENCY }
-  ).pipe(Effect.map((found): ReadonlyArray<FlowLoop> => found.flat()))
+  const search = (name: string) => findLoopWith(searching, routes, name, lacksHeader)
+  return omitThirdClusters(searching, others.filter((name) => !excluded.has(name))).pipe(
+    Effect.flatMap((names) => Effect.forEach(names, search, { concurrency: CONCURRENCY })),
+    Effect.map((found): ReadonlyArray<FlowLoop> => found.flat())
+  )
 }
 
 /** Explains why a topic waits for a loop that could not be ruled out. */

@@ -60,12 +60,15 @@ const judgeDeniedFlows = Effect.fnUntraced(function*(
   const verdicts = new Map<string, true | null>()
   const wasRead = new Set(others.flows.map(({ name }) => name))
   for (const other of siblings.filter(({ name }) => !wasRead.has(name))) {
+    // A broker also denies a topic that does not exist, so a request would not show that the flow has the same target.
+    if (!isSameCluster(config, other.target, flow.target)) {
+      yield* failIfUnavailable({ unread: others.unread.filter(({ name }) => name === other.name) })
+      continue
+    }
     // A listing leaves out a topic that the principal may not describe.
     const read = yield* readControlTopic(target, other.name)
     if (Result.isSuccess(read) && read.success.size === 0) continue
     if (Result.isFailure(read)) yield* failIfUnavailable({ unread: [read.failure] })
-    // A broker also denies a topic that does not exist.
-    if (!isSameCluster(config, other.target, flow.target)) continue
     // A flow whose control topic exists has run, so it writes the topics that it names. A pattern proves nothing.
     const hasRun = Result.isFailure(read) && read.failure.cause === "denied" &&
       !isCertainlySameCluster(config, other.source, flow.source)
