@@ -5,7 +5,8 @@
  * fail over. With the ledger, it also takes over from dead processes, and ends their hanging transactions. Every process runs this
  * file: `whileLeading` starts a task when the process becomes the leader, and interrupts it when that ends.
  */
-import { Effect } from "effect"
+import { Effect, Fiber } from "effect"
+import { isFailoverRuledOut } from "../config/purpose.ts"
 import { type ControlTask, runTasks } from "../flow/control/tasks.ts"
 import { runCheck } from "../flow/status/periodicCheck.ts"
 import { watchHangingTransactions } from "./hangingTransactions.ts"
@@ -15,6 +16,7 @@ import { watchClients } from "./clientWatch.ts"
 import { makeControlTasks, makeProtectionCheck } from "./controlTasks.ts"
 import { watchReadiness } from "./readinessTask.ts"
 import { Clusters, Control, Flow, Ledger, OffsetMapping, Routing, Topics, Truncations } from "./services.ts"
+import { OtherStarts } from "./startSlots.ts"
 import { CONTROL_TOPIC } from "../checks/failover/readiness/serviceFindings.ts"
 import { makeEqualLogCheck } from "../integrity/equal/sourceHistory.ts"
 import { toSelectIntact } from "../integrity/truncation/intactLogs.ts"
@@ -30,6 +32,13 @@ const checkControlTopic = Effect.gen(function*() {
   return reason === null ? [] : [makeFinding("control-topic-unusable", flow, message, { cause: { cluster: "target" } })]
 })
 
+/** Returns what the syncs and the check of the copies wait for. Only a flow on which no standby depends lets other flows start first. */
+const deferToOtherStarts = Effect.gen(function*() {
+  const { catchUp, flow } = yield* Flow
+  if (!isFailoverRuledOut(flow) || catchUp !== null) return Effect.void
+  return Fiber.join(yield* Effect.forkChild(yield* OtherStarts))
+})
+
 export const runLeaderTasks = Effect.gen(function*() {
   const run = yield* Flow
   const { flow, log, metrics, state } = run
@@ -39,8 +48,9 @@ export const runLeaderTasks = Effect.gen(function*() {
   const { topics } = yield* Topics
   const { tasks } = yield* OffsetMapping
   const { ledger, repairs } = yield* Ledger
+  const otherStarts = yield* deferToOtherStarts
   const runAll = (all: ReadonlyArray<ControlTask>): Effect.Effect<never> =>
-    runTasks(all, { state, changed: topics.changed, onPass: metrics.controlChanges })
+    Effect.andThen(otherStarts, runTasks(all, { state, changed: topics.changed, onPass: metrics.controlChanges }))
   const selectIntact = toSelectIntact((yield* Truncations)?.findIntact ?? makeEqualLogCheck(clusters, controlLog.read))
   const syncTasks = makeControlTasks({ ...run, clusters, chain, naming, controlLog, follower, selectIntact, topics })
   const clearGroupMetrics = Effect.sync(() => metrics.groups([]))
@@ -55,7 +65,7 @@ export const runLeaderTasks = Effect.gen(function*() {
     tasks.length === 0 ? Effect.void : leadership.whileLeading(Effect.ensuring(runAll(tasks), clearGroupMetrics)),
     leadership.whileLeading(runCheck(state, makeTombstoneWatch({ ...run, clusters, controlLog }, () => topics.list))),
     leadership.whileLeading(runCheck(state, makeProtectionCheck({ ...run, clusters, controlLog, topics }))),
-    watchReadiness,
+    watchReadiness(otherStarts),
     watchClients,
     runCheck(state, { owner: CONTROL_TOPIC, check: checkControlTopic, wait: CONTROL_TOPIC_CHECK_MS }),
     repairs === null ? Effect.void : runCheck(state, repairs.makeReport(state)),

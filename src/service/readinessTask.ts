@@ -113,11 +113,12 @@ const watchReaders = Effect.gen(function*() {
   return (name: string) => readers && (readers.get(name) ?? []).map(({ process }) => process)
 })
 
-/** Never ends, unless the service has no use for the check. */
-export const watchReadiness = Effect.gen(function*() {
+/** Never ends, unless the service has no use for the check. Each check waits for `otherStarts` first. */
+export const watchReadiness = Effect.fnUntraced(function*(otherStarts: Effect.Effect<void>) {
   const { checksFailover, config, flow, metrics, state } = yield* Flow
   if (!checksFailover) return
   const { source, target } = yield* Clusters
+  const check = Effect.zipWith(Clock.currentTimeMillis, yield* makeCheck, (atMs, found) => ({ atMs, ...found }))
   yield* runReadinessWatch({
     ...yield* Control,
     file: config.path,
@@ -126,7 +127,7 @@ export const watchReadiness = Effect.gen(function*() {
     state,
     groups: metrics.groupStates,
     findReaders: yield* watchReaders,
-    check: Effect.zipWith(Clock.currentTimeMillis, yield* makeCheck, (atMs, found) => ({ atMs, ...found })),
+    check: Effect.andThen(otherStarts, check),
     hasOutage: (wallMs) => state.listStale(wallMs).length + source.problems().length + target.problems().length > 0,
     publish: (status) => {
       state.setFailover(status)

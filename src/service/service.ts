@@ -37,7 +37,7 @@ import { listDirections } from "../config/reverseFlow.ts"
 import type { FlowError } from "./errors.ts"
 import { shareControlTopics } from "../flow/control/otherControlTopics.ts"
 import { shareListings } from "../topics/recentListings.ts"
-import { makeStartSlots } from "./startSlots.ts"
+import { makeStartSlots, OtherStarts } from "./startSlots.ts"
 
 export interface ServiceOptions {
   /** Exit once every record that the source had at the start is mirrored and acknowledged. */
@@ -151,22 +151,22 @@ const makeLauncher = Effect.fnUntraced(function*(
   run: RunFlow
 ) {
   const { before = () => Effect.void } = options
-  const awaitStartSlot = yield* makeStartSlots
-  const takeStartSlot = Effect.fnUntraced(function*({ state }: FlowHandle) {
+  const slots = yield* makeStartSlots
+  const runInSlot = Effect.fnUntraced(function*(handle: FlowHandle) {
+    const { state } = handle
+    state.url = running.url
     state.startSlotAtMs = null
-    yield* awaitStartSlot(state.beganRunning.next)
+    const [queuedFor] = yield* Effect.timed(slots.take(state.beganRunning.next))
     state.startSlotAtMs = yield* Clock.currentTimeMillis
+    yield* before(handle.flow.name)
+    // The second wait keeps the flows as far apart as their starts were.
+    const otherStarts = Effect.andThen(slots.awaitQueued, Effect.sleep(queuedFor))
+    return yield* Effect.provideService(run(followFile(() => running.config), handle), OtherStarts, otherStarts)
   })
   const supervision: Supervision = {
     ...options,
     all,
-    run: (handle) => {
-      handle.state.url = running.url
-      return Effect.flatMap(
-        Effect.andThen(takeStartSlot(handle), before(handle.flow.name)),
-        () => run(followFile(() => running.config), handle)
-      )
-    },
+    run: runInSlot,
     showLastKnown: (handle, failure) => showLastKnownState(running.config, handle, failure),
     awaitSkip: ({ flow }, stopped) => awaitSkip(running.config, flow, stopped)
   }

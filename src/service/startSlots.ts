@@ -5,7 +5,7 @@
  * A flow releases its slot as soon as it runs, so a process that is busy with starts wastes no time between them. It also releases
  * the slot once the process has time to spare: no start waits for another one's clusters, because those may be far away or offline.
  */
-import { Effect, type Scope, Semaphore } from "effect"
+import { Context, Effect, type Scope, Semaphore } from "effect"
 import { nowMs } from "../kafka/wire/retry.ts"
 
 const STARTS_AT_ONCE = 8
@@ -23,15 +23,30 @@ const awaitSpareTime = Effect.gen(function*() {
   }
 })
 
-/** Waits until one more flow may start. `awaitRunning` completes when that flow runs. */
-export type AwaitStartSlot = (awaitRunning: Effect.Effect<void>) => Effect.Effect<void>
+export interface StartSlots {
+  /** Waits until one more flow may start. `awaitRunning` completes when that flow runs. */
+  readonly take: (awaitRunning: Effect.Effect<void>) => Effect.Effect<void>
+  /** Waits until the flows that are queued now have got their slots. */
+  readonly awaitQueued: Effect.Effect<void>
+}
 
-export const makeStartSlots: Effect.Effect<AwaitStartSlot, never, Scope.Scope> = Effect.map(Effect.scope, (scope) => {
+export const makeStartSlots: Effect.Effect<StartSlots, never, Scope.Scope> = Effect.map(Effect.scope, (scope) => {
   const slots = Semaphore.makeUnsafe(STARTS_AT_ONCE)
   const releaseLater = (awaitRunning: Effect.Effect<void>) =>
     Effect.forkIn(Effect.andThen(Effect.raceFirst(awaitRunning, awaitSpareTime), slots.release(1)), scope)
-  return (awaitRunning) =>
-    Effect.uninterruptibleMask((restore) =>
-      Effect.asVoid(Effect.andThen(restore(slots.take(1)), releaseLater(awaitRunning)))
-    )
+  return {
+    take: (awaitRunning) =>
+      Effect.uninterruptibleMask((restore) =>
+        Effect.asVoid(Effect.andThen(restore(slots.take(1)), releaseLater(awaitRunning)))
+      ),
+    awaitQueued: slots.withPermit(Effect.void)
+  }
+})
+
+/**
+ * Completes when work that can wait no longer delays the starts of other flows. The checks of the first flows would otherwise take
+ * almost half of the process's time while the last ones have yet to mirror a record.
+ */
+export const OtherStarts = Context.Reference<Effect.Effect<void>>("onceover/OtherStarts", {
+  defaultValue: () => Effect.void
 })

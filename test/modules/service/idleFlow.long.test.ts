@@ -1,9 +1,12 @@
 import { assert, describe } from "@effect/vitest"
-import { Effect, Logger, Queue } from "effect"
+import { Deferred, Effect, Logger, Queue } from "effect"
 import { setPaused } from "../../../src/commands/operate/pause.ts"
 import type { ResolvedConfig } from "../../../src/config/types.ts"
-import { startService } from "../../../src/service/service.ts"
+import { runFlow } from "../../../src/service/flow.ts"
+import { type RunFlow, startService } from "../../../src/service/service.ts"
+import { OtherStarts } from "../../../src/service/startSlots.ts"
 import type { Passing } from "../../kit/embedded/faults.ts"
+import { settingOf } from "../../kit/embedded/model/settings.ts"
 import { itVirtual } from "../../kit/virtualTime.ts"
 import { type FlowWorld, makeFlowWorld } from "./flowWorld.ts"
 
@@ -179,3 +182,35 @@ itVirtual(
       assert.isBelow(yield* countListings(8, true), 4 * (yield* countListings(1, true)))
     })
 )
+
+describe("while other flows of the process start", () => {
+  const startHeld = Effect.fnUntraced(function*(flow: Record<string, unknown>) {
+    const world = yield* makeFlowWorld({ ...flow, "sync.topic.configs.interval.seconds": 5 })
+    const otherStarts = yield* Deferred.make<void>()
+    const run: RunFlow = (...args) => Effect.provideService(runFlow(...args), OtherStarts, Deferred.await(otherStarts))
+    const config = { ...yield* world.config({}), http: null }
+    world.east.createTopic("sales")
+    world.append("sales", 0, "a")
+    yield* Effect.provide(startService(config, { untilCaughtUp: false }, run), Logger.layer([]))
+    yield* world.until("the copy", () => world.values("east.sales").length === 1)
+    world.east.configure("topic", "sales", { "retention.ms": "9000000000" })
+    const isSynced = (): boolean => settingOf(world.west.state, "topic", "east.sales", "retention.ms") === "9000000000"
+    return { isSynced, otherStarts, world }
+  })
+
+  itVirtual("a flow without a failover mirrors, and syncs its configs afterwards", () =>
+    Effect.gen(function*() {
+      const { isSynced, otherStarts, world } = yield* startHeld(COLLECTING)
+      yield* Effect.sleep("30 seconds")
+      assert.isFalse(isSynced())
+      yield* Deferred.succeed(otherStarts, undefined)
+      yield* world.until("the synced config", isSynced)
+    }))
+
+  itVirtual("a standby's flow does not wait for them", () =>
+    Effect.gen(function*() {
+      const { isSynced, world } = yield* startHeld({ "failover.enabled": true })
+      yield* world.until("the synced config", isSynced)
+      assert.isTrue(isSynced())
+    }))
+})

@@ -6,6 +6,7 @@ import { join } from "node:path"
 import { loadConfig } from "../../../src/config/load.ts"
 import { readiness } from "../../../src/metrics/status.ts"
 import { type RunFlow, startService } from "../../../src/service/service.ts"
+import { OtherStarts } from "../../../src/service/startSlots.ts"
 import { folder } from "../../kit/configFile.ts"
 import { itVirtual } from "../../kit/virtualTime.ts"
 
@@ -17,18 +18,22 @@ const startShops = Effect.fnUntraced(function*(count: number, startMs: number) {
   const file = join(yield* folder, "onceover.yaml")
   writeFileSync(file, JSON.stringify({ clusters: Object.fromEntries(clusters), flows, http: { listen: false } }))
   const counts = { begun: 0, running: 0, mostAtOnce: 0 }
+  /** For each flow whose deferred work has begun: how many flows had begun to start by then, and the time. */
+  const deferred: Array<{ readonly begun: number; readonly atMs: number }> = []
   const run: RunFlow = Effect.fnUntraced(function*(_config, { started, state, stopping }) {
     counts.mostAtOnce = Math.max(counts.mostAtOnce, ++counts.begun - counts.running)
     yield* Effect.sleep(startMs)
     counts.running++
     state.setState("running", null, yield* Clock.currentTimeMillis)
     yield* Deferred.succeed(started, undefined)
+    yield* yield* OtherStarts
+    deferred.push({ begun: counts.begun, atMs: yield* Clock.currentTimeMillis })
     while (!stopping()) yield* Effect.sleep("5 seconds")
   })
   const { status } = yield* startService(yield* loadConfig(file, {}), { untilCaughtUp: false }, run).pipe(
     Effect.provide(Logger.layer([]))
   )
-  return { counts, isReady: Effect.map(status, (document) => readiness(document).ready) }
+  return { counts, deferred, isReady: Effect.map(status, (document) => readiness(document).ready) }
 })
 
 itVirtual("a flow that runs makes room for the next one, and only a few start at once", () =>
@@ -45,5 +50,16 @@ itVirtual(
       const { counts, isReady } = yield* startShops(200, 1_000)
       while (!(yield* isReady)) yield* Effect.sleep("1 second")
       assert.strictEqual(counts.begun, 200)
+    })
+)
+
+itVirtual(
+  "work that can wait begins after the last start, and not for all flows at once",
+  () =>
+    Effect.gen(function*() {
+      const { deferred } = yield* startShops(40, 50)
+      yield* Effect.sleep("1 second")
+      assert.deepStrictEqual(deferred.map(({ begun }) => begun), Array.from({ length: 40 }, () => 40))
+      assert.isAtLeast(new Set(deferred.map(({ atMs }) => atMs)).size, 5)
     })
 )

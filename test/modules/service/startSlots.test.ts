@@ -9,17 +9,17 @@ const startFlows = Effect.fnUntraced(function*(lateMs: number, startMs = Infinit
   const late = Object.assign(Object.create(clock), {
     sleep: (duration) => clock.sleep(Duration.sum(duration, Duration.millis(lateMs)))
   })
-  const awaitSlot = yield* makeStartSlots
+  const { awaitQueued, take } = yield* makeStartSlots
   let started = 0
   const start = Effect.andThen(
-    Effect.map(awaitSlot(clock.sleep(Duration.millis(startMs))), () => started++),
+    Effect.map(take(clock.sleep(Duration.millis(startMs))), () => started++),
     Effect.never
   )
   const fibers = yield* Effect.forEach(
     Array.from({ length: 24 }),
     () => Effect.forkScoped(Effect.provideService(start, Clock.Clock, late))
   )
-  return { fibers, countAfter: (ms: number) => Effect.map(TestClock.adjust(ms), () => started) }
+  return { awaitQueued, fibers, countAfter: (ms: number) => Effect.map(TestClock.adjust(ms), () => started) }
 })
 
 it.effect("the first flows start at once, and the others do not wait for them", () =>
@@ -46,4 +46,15 @@ it.effect("a flow that is stopped while it waits takes no slot", () =>
     yield* countAfter(0)
     yield* Fiber.interruptAll(fibers.slice(8, 16))
     assert.strictEqual(yield* countAfter(600), 16)
+  }))
+
+it.effect("work that can wait follows the flows that were queued before it, and holds no slot", () =>
+  Effect.gen(function*() {
+    const { awaitQueued, countAfter } = yield* startFlows(0)
+    yield* countAfter(0)
+    const waiting = yield* Effect.forkChild(awaitQueued)
+    assert.strictEqual(yield* countAfter(600), 16)
+    assert.isUndefined(waiting.pollUnsafe())
+    assert.strictEqual(yield* countAfter(1_200), 24)
+    yield* Fiber.join(waiting)
   }))

@@ -59,17 +59,20 @@ itVirtual("it is still refused if one more flow mirrors its topic back", () =>
     assert.deepStrictEqual([valuesOf(world.east, "prices"), world.values("prices")], [["a"], ["a"]])
   }))
 
-itVirtual("it does not look on its target for the flows to sites that it has not reached", () =>
-  Effect.gen(function*() {
-    const clusters = Object.fromEntries(SHOPS.map((name) => [name, { "bootstrap.servers": `${name}.invalid:9092` }]))
-    const world = yield* makeFlowWorld(OWN, { clusters })
-    const lookups: Array<Passing> = []
-    world.west.faults((passing) => (passing.apiName === "Metadata" && lookups.push(passing), null))
-    world.east.createTopic("prices")
-    world.append("prices", 0, "a")
-    const others = SHOPS.map((name) => toFlow(name, "east", name, { ...OWN, enabled: false }))
-    yield* world.runAs({}, { others })
-    yield* world.until("the copy", () => world.values("prices").length === 1)
-    yield* Effect.sleep("1 minute")
-    assert.isEmpty(lookups.filter(mentionsShop))
-  }))
+itVirtual(
+  "it does not look on its target for the flows to sites that it has not reached",
+  () =>
+    Effect.gen(function*() {
+      const clusters = Object.fromEntries(SHOPS.map((name) => [name, { "bootstrap.servers": `${name}.invalid:9092` }]))
+      const world = yield* makeFlowWorld(OWN, { clusters })
+      const lookups: Array<Passing> = []
+      world.west.faults((passing) => (passing.apiName === "Metadata" && lookups.push(passing), null))
+      world.east.createTopic("prices")
+      world.append("prices", 0, "a")
+      const others = SHOPS.map((name) => toFlow(name, "east", name, { ...OWN, enabled: false }))
+      yield* world.runAs({}, { others })
+      yield* world.until("the copy", () => world.values("prices").length === 1)
+      yield* Effect.sleep("1 minute")
+      assert.isEmpty(lookups.filter(mentionsShop))
+    })
+)
