@@ -2,14 +2,16 @@
 import type { ResolvedFlow } from "../../config/types.ts"
 import { RecordBlocked, type TransformChain } from "./chain.ts"
 import { listUnpredictable } from "./routed.ts"
+import { copyShortLived } from "./shortLived.ts"
 import type { MirrorRecord, TransformOutcome } from "./transform.ts"
 
-type FindError = (original: MirrorRecord, result: MirrorRecord) => Error | null
+type Original = Pick<MirrorRecord, "key" | "topic">
+type FindError = (original: Original, result: MirrorRecord) => Error | null
 
 const withGuard = (flow: ResolvedFlow, chain: TransformChain | null, findError: FindError): TransformChain | null => {
   const [transform] = listUnpredictable(flow)
   if (chain === null || transform === undefined) return chain
-  const check = (original: MirrorRecord, outcome: TransformOutcome): TransformOutcome => {
+  const check = (original: Original, outcome: TransformOutcome): TransformOutcome => {
     const error = outcome.kind === "keep" ? findError(original, outcome.record) : null
     return error === null ? outcome : { kind: "failed", transform, retriable: error instanceof RecordBlocked, error }
   }
@@ -17,7 +19,10 @@ const withGuard = (flow: ResolvedFlow, chain: TransformChain | null, findError: 
     ...chain,
     apply: (record) => {
       const outcome = chain.apply(record)
-      return outcome instanceof Promise ? outcome.then((resolved) => check(record, resolved)) : check(record, outcome)
+      if (!(outcome instanceof Promise)) return check(record, outcome)
+      // The lane may reuse the record's memory while the call waits.
+      const original = { topic: record.topic, key: record.key && copyShortLived(record.key) }
+      return outcome.then((resolved) => check(original, resolved))
     }
   }
 }

@@ -2,6 +2,7 @@
 import { Predicate } from "effect"
 import { TOPIC_ALLOWED, TOPIC_NAME } from "../../config/flowSettings.ts"
 import type { TransformHeader, TransformRecord } from "./api.ts"
+import { copyShortLived, encodeShortLived } from "./shortLived.ts"
 import type { Header, MirrorRecord } from "./transform.ts"
 
 interface HeaderKey {
@@ -76,8 +77,8 @@ const describeType = (value: unknown): string => {
 const asBytes = (value: unknown, field: string, isCopy = false): Buffer | null => {
   if (value === null) return null
   if (isCopy && Buffer.isBuffer(value)) return value
-  if (value instanceof Uint8Array) return Buffer.from(value)
-  if (typeof value === "string") return Buffer.from(value, "utf8")
+  if (value instanceof Uint8Array) return copyShortLived(value)
+  if (typeof value === "string") return encodeShortLived(value)
   const what = value === undefined ? "undefined" : describeType(value)
   throw new TypeError(`returned ${what} as ${field}; expected a Buffer, a string or null`)
 }
@@ -115,7 +116,7 @@ const describeNonRecord = (result: unknown, given: TransformRecord): string | nu
   return known.length < fields.length ? "an object with unknown fields and no value" : null
 }
 
-const copyIfBytes = (value: unknown): unknown => value instanceof Uint8Array ? Buffer.from(value) : value
+const copyIfBytes = (value: unknown): unknown => value instanceof Uint8Array ? copyShortLived(value) : value
 
 const copyFields = (fields: object): Record<string, unknown> =>
   Object.assign({ ...fields }, Object.fromEntries(Object.entries(fields).map(([key, one]) => [key, copyIfBytes(one)])))

@@ -1,5 +1,5 @@
 /** A flow with `partitioning: key` writes each record once, to its key's partition and in its key's order. */
-import { assert, describe } from "@effect/vitest"
+import { assert, describe, vi } from "@effect/vitest"
 import { Effect } from "effect"
 import { crc32 } from "node:zlib"
 import { readOrigin } from "../../../src/mirror/copy/deadLetters.ts"
@@ -255,3 +255,28 @@ describe("a module that changes a key", () => {
       world.assertPlaced(40)
     }))
 })
+
+itVirtual(
+  "a module that waits is not blamed for changing a key, although another flow reuses its record's memory",
+  () =>
+    Effect.gen(function*() {
+      const start = Effect.fnUntraced(function*(name: string, body: string) {
+        const world = yield* makePlacedWorld({ partitioning: undefined })
+        world.east.append("orders", 0, [{ key: name, value: "v".repeat(1_000) }], "lz4")
+        yield* world.runAs(world.withModule(name, body))
+        return world
+      })
+      const response = Promise.withResolvers()
+      const lookUp = vi.fn(() => response.promise)
+      vi.stubGlobal("lookUp", lookUp)
+      yield* Effect.addFinalizer(() => Effect.sync(() => vi.unstubAllGlobals()))
+      const slow = yield* start("slow", "return lookUp().then(() => record)")
+      yield* slow.until("the call", () => lookUp.mock.calls.length > 0)
+      const fast = yield* start("fast", "return record")
+      yield* fast.until("the other flow's copy", () => fast.values(COPY).length === 1)
+      response.resolve(null)
+      yield* slow.until("the copy", () => slow.values(COPY).length === 1)
+      assert.deepStrictEqual(slow.lines.filter((line) => line.includes("changes its key")), [])
+      assert.lengthOf(lookUp.mock.calls, 1)
+    })
+)

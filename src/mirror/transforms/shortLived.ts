@@ -1,0 +1,27 @@
+/**
+ * Memory for bytes that live only until their record is encoded. An allocation for each would cost more than a simple transform, so
+ * small ones share a slab. A slice keeps its whole slab alive, and shows other records, so a user's code must never get one.
+ */
+
+const SLAB_BYTES = 8 * 1024
+
+let slab = Buffer.alloc(0)
+let used = 0
+
+const allocate = (size: number): Buffer => {
+  if (size > SLAB_BYTES / 2) return Buffer.allocUnsafeSlow(size)
+  if (used + size > slab.length) [slab, used] = [Buffer.allocUnsafeSlow(SLAB_BYTES), 0]
+  return slab.subarray(used, used += size)
+}
+
+export const copyShortLived = (bytes: Uint8Array): Buffer => {
+  const copy = allocate(bytes.length)
+  copy.set(bytes)
+  return copy
+}
+
+export const encodeShortLived = (text: string): Buffer => {
+  const bytes = allocate(Buffer.byteLength(text))
+  bytes.write(text)
+  return bytes
+}
