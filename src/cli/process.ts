@@ -28,7 +28,8 @@ const REDELIVERY_NOTE = "unacknowledged records will be redelivered"
 const printError = (message: string): void => void process.stderr.write(`onceover: ${escapeControls(message)}\n`)
 
 /** Node writes a profile only on a normal exit, so a profiled process must not use execve. */
-const isProfiled = (): boolean => process.execArgv.some((flag) => /^--(?:cpu|heap)-prof/.test(flag))
+const isProfiled = (): boolean =>
+  [...process.execArgv, process.env["NODE_OPTIONS"] ?? ""].some((flags) => /--(?:cpu|heap)-prof/.test(flags))
 
 /**
  * Exits even if a native client is still busy. A consumer that cannot leave its group blocks its thread for the session timeout,
