@@ -26,8 +26,8 @@ export interface Bar {
 }
 
 export interface Panel extends Measure {
-  /** One for each row of the section. */
-  readonly groups: ReadonlyArray<{ readonly bars: ReadonlyArray<Bar> }>
+  /** The bars of each row of the section. */
+  readonly rows: ReadonlyArray<ReadonlyArray<Bar>>
 }
 
 export interface Section {
@@ -91,29 +91,31 @@ const SECTIONS: ReadonlyArray<{ title: string; rows: ReadonlyArray<RowSpec>; mea
   }
 ]
 
-const readBar = (mirror: Mirror, cell: string): Bar => {
+type Figure = Omit<Bar, "isLost">
+
+const readFigure = (mirror: Mirror, cell: string): Figure => {
   const [, text] = /^([\d.]+) \S+$/.exec(cell) ?? []
   if (text === undefined) throw new Error(`the cell "${cell}" is not one figure with its unit`)
-  return { mirror, text, value: Number(text), isLost: false }
+  return { mirror, text, value: Number(text) }
 }
 
 /** Fails for a row without a comparison, so that a row in which onceover loses cannot drop out unnoticed. */
-const readGroup = (page: string, { columns, row }: RowSpec, { better, table }: Measure): Panel["groups"][number] => {
-  const read = (mirror: Mirror): Bar => {
+const readBars = (page: string, { columns, row }: RowSpec, { better, table }: Measure): ReadonlyArray<Bar> => {
+  const read = (mirror: Mirror): Figure => {
     const cell = readCell(page, { table, row, column: columns[mirror] ?? "" })
-    if (cell !== null) return readBar(mirror, cell)
+    if (cell !== null) return readFigure(mirror, cell)
     throw new Error(`the README's chart needs figures of onceover and of MirrorMaker 2 in the row "${row}"`)
   }
-  const bars = PAIRS.filter(([own]) => own in columns).flatMap(([ownMirror, peerMirror]) => {
+  return PAIRS.filter(([own]) => own in columns).flatMap(([ownMirror, peerMirror]) => {
     const [own, peer] = [read(ownMirror), read(peerMirror)]
-    return [{ ...own, isLost: better === "higher" ? peer.value > own.value : peer.value < own.value }, peer]
+    const isLost = better === "higher" ? peer.value > own.value : peer.value < own.value
+    return [{ ...own, isLost }, { ...peer, isLost: false }]
   })
-  return { bars }
 }
 
 export const readComparison = (page: string): ReadonlyArray<Section> =>
   SECTIONS.map(({ measures, rows, title }) => ({
     title,
     labels: rows.map(({ label }) => label),
-    panels: measures.map((measure) => ({ ...measure, groups: rows.map((row) => readGroup(page, row, measure)) }))
+    panels: measures.map((measure) => ({ ...measure, rows: rows.map((row) => readBars(page, row, measure)) }))
   }))

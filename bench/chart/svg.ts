@@ -49,9 +49,9 @@ const drawLegend = (): Array<string> =>
   })
 
 /** The axis starts at 0. `tops` has the top of each row. */
-const drawPanel = ({ groups }: Panel, x: number, tops: ReadonlyArray<number>): Array<string> => {
-  const scale = PLOT_WIDTH / Math.max(...groups.flatMap(({ bars }) => bars.map(({ value }) => value)))
-  return groups.flatMap(({ bars }, row) =>
+const drawPanel = ({ rows }: Panel, x: number, tops: ReadonlyArray<number>): Array<string> => {
+  const scale = PLOT_WIDTH / Math.max(...rows.flat().map(({ value }) => value))
+  return rows.flatMap((bars, row) =>
     bars.flatMap((bar, n) => {
       const y = (tops[row] ?? 0) + n * BAR_STEP
       const middle = y + BAR_HEIGHT / 2
@@ -78,7 +78,7 @@ const drawSection = ({ labels, panels, title }: Section, top: number) => {
   for (const [row, lines] of labels.entries()) {
     tops.push(bottom)
     parts.push(...lines.map((line, n) => element("text", { x: MARGIN, y: bottom + 11 + n * BAR_STEP }, line)))
-    bottom += Math.max(...panels.map(({ groups }) => groups[row]?.bars.length ?? 0)) * BAR_STEP + ROW_GAP
+    bottom += Math.max(...panels.map(({ rows }) => rows[row]?.length ?? 0)) * BAR_STEP + ROW_GAP
   }
   for (const [n, panel] of panels.entries()) {
     const x = MARGIN + LABEL_WIDTH + n * PANEL_WIDTH

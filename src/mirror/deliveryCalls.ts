@@ -16,6 +16,7 @@ import {
   spanOf
 } from "./sources/delivery.ts"
 import { RecordBlocked, type TransformChain } from "./transforms/chain.ts"
+import { leaveSlabs } from "./transforms/shortLived.ts"
 import type { MirrorRecord, TransformOutcome } from "./transforms/transform.ts"
 import { extendFailure, type FailedAttempts } from "./queueItem.ts"
 
@@ -166,7 +167,7 @@ export class DeliveryCalls {
       return
     }
     this.#retries.delete(offset)
-    this.#outcomes.set(offset, outcome)
+    this.#outcomes.set(offset, outcome.kind === "keep" ? { ...outcome, record: leaveSlabs(outcome.record) } : outcome)
     this.#running--
     this.#bytes += sizeOf(outcome)
     // The copy stops at this record, so further outcomes would be discarded.

@@ -32,7 +32,10 @@ const checkControlTopic = Effect.gen(function*() {
   return reason === null ? [] : [makeFinding("control-topic-unusable", flow, message, { cause: { cluster: "target" } })]
 })
 
-/** Returns what the syncs and the check of the copies wait for. Only a flow on which no standby depends lets other flows start first. */
+/**
+ * Returns what the syncs of configs, ACLs and deletions, and the check of the copies, wait for. Only a flow on which no standby depends
+ * lets other flows start first.
+ */
 const deferToOtherStarts = Effect.gen(function*() {
   const { catchUp, flow } = yield* Flow
   if (!isFailoverRuledOut(flow) || catchUp !== null) return Effect.void
@@ -50,7 +53,7 @@ export const runLeaderTasks = Effect.gen(function*() {
   const { ledger, repairs } = yield* Ledger
   const otherStarts = yield* deferToOtherStarts
   const runAll = (all: ReadonlyArray<ControlTask>): Effect.Effect<never> =>
-    Effect.andThen(otherStarts, runTasks(all, { state, changed: topics.changed, onPass: metrics.controlChanges }))
+    runTasks(all, { state, changed: topics.changed, onPass: metrics.controlChanges })
   const selectIntact = toSelectIntact((yield* Truncations)?.findIntact ?? makeEqualLogCheck(clusters, controlLog.read))
   const syncTasks = makeControlTasks({ ...run, clusters, chain, naming, controlLog, follower, selectIntact, topics })
   const clearGroupMetrics = Effect.sync(() => metrics.groups([]))
@@ -61,7 +64,7 @@ export const runLeaderTasks = Effect.gen(function*() {
       ...topics.targets.known
     ])
   yield* Effect.all([
-    syncTasks.length === 0 ? Effect.void : leadership.whileLeading(runAll(syncTasks)),
+    syncTasks.length === 0 ? Effect.void : leadership.whileLeading(Effect.andThen(otherStarts, runAll(syncTasks))),
     tasks.length === 0 ? Effect.void : leadership.whileLeading(Effect.ensuring(runAll(tasks), clearGroupMetrics)),
     leadership.whileLeading(runCheck(state, makeTombstoneWatch({ ...run, clusters, controlLog }, () => topics.list))),
     leadership.whileLeading(runCheck(state, makeProtectionCheck({ ...run, clusters, controlLog, topics }))),

@@ -86,6 +86,8 @@ interface Running {
 type StartFlow = (flow: ResolvedFlow) => Effect.Effect<StartedFlow>
 
 const CONDITIONS_INTERVAL_MS = 5_000
+/** The retries of hundreds of offline sites can keep the queue of starts long. */
+const MAX_DEFERRAL_MS = 60_000
 
 /** Runs every enabled flow until it is interrupted, or has caught up under `untilCaughtUp`. Fails if no flow can run. */
 export const runService = (
@@ -160,7 +162,10 @@ const makeLauncher = Effect.fnUntraced(function*(
     state.startSlotAtMs = yield* Clock.currentTimeMillis
     yield* before(handle.flow.name)
     // The second wait keeps the flows as far apart as their starts were.
-    const otherStarts = Effect.andThen(slots.awaitQueued, Effect.sleep(queuedFor))
+    const otherStarts = Effect.andThen(slots.awaitQueued, Effect.sleep(queuedFor)).pipe(
+      Effect.timeoutOption(MAX_DEFERRAL_MS),
+      Effect.asVoid
+    )
     return yield* Effect.provideService(run(followFile(() => running.config), handle), OtherStarts, otherStarts)
   })
   const supervision: Supervision = {

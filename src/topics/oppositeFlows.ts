@@ -235,8 +235,8 @@ const listChosenTargets = (
 
 /**
  * Leaves out the flows that have stored another source than this flow's target. A centre has the control topics of all its sites'
- * flows, so requesting each one's group would cost the square of their number. A flow whose source has changed since the last read
- * has restarted, and so has made this check itself.
+ * flows, so requesting each one's group would cost the square of their number. A flow that gets another source makes this check at its
+ * start, and this flow learns of it up to a minute later.
  */
 const omitThirdClusters = Effect.fnUntraced(function*({ clusters }: SearchingFlow, names: ReadonlyArray<string>) {
   // A few groups cost less than the control topics.
@@ -265,7 +265,7 @@ export const findLoops = (
   const isExempt = flow.reverses !== undefined || offsetModeOf(flow).resumesFromTarget || topics.length === 0
   // If both aliases name one cluster, the source has this flow's own control topic too.
   const own = [oppositeOf(flow).name, ...clusters.sourceId === clusters.targetId ? [flow.name] : []]
-  // The file shows this without a request, once the process has connected to that cluster.
+  // The file shows a third cluster without a request, once the process has connected to it.
   const isFromThirdCluster = ({ enabled, source, target }: ResolvedFlow): boolean =>
     enabled && isSameCluster(config, target, flow.source) && !mayBeSameCluster(config, source, flow.target)
   const excluded = new Set([...own, ...config.flows.filter(isFromThirdCluster).map(({ name }) => name)])

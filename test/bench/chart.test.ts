@@ -15,7 +15,7 @@ describe("the README's chart", () => {
   it("takes each figure from its cell, and marks the ones in which onceover loses", () => {
     const slow = replaceCell(page, OWN_BACKLOG, "1.5 MB/s")
     const [backlog] = readComparison(replaceCell(slow, { ...OWN_BACKLOG, table: "CPU time with brokers" }, "0.25 s/GB"))
-    assert.deepStrictEqual(backlog?.panels.map(({ groups: [first] }) => first?.bars[0]), [
+    assert.deepStrictEqual(backlog?.panels.map(({ rows: [first] }) => first?.[0]), [
       { mirror: "onceover", text: "1.5", value: 1.5, isLost: true },
       { mirror: "onceover", text: "0.25", value: 0.25, isLost: false }
     ])
@@ -24,7 +24,7 @@ describe("the README's chart", () => {
   it("compares each bar with the one of MirrorMaker 2 that has the same guarantee", () => {
     const fastPeer = replaceCell(page, { ...OWN_BACKLOG, column: "MirrorMaker 2, at-least-once" }, "9000 MB/s")
     const [backlog] = readComparison(replaceCell(fastPeer, OWN_BACKLOG, "8000 MB/s"))
-    const lost = backlog?.panels[0]?.groups[0]?.bars.filter(({ isLost }) => isLost)
+    const lost = backlog?.panels[0]?.rows[0]?.filter(({ isLost }) => isLost)
     assert.deepStrictEqual(lost?.map(({ mirror }) => mirror), ["at-least-once"])
   })
 

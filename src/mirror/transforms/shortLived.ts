@@ -2,6 +2,7 @@
  * Memory for bytes that live only until their record is encoded. An allocation for each would cost more than a simple transform, so
  * small ones share a slab. A slice keeps its whole slab alive, and shows other records, so a user's code must never get one.
  */
+import type { MirrorRecord } from "./transform.ts"
 
 const SLAB_BYTES = 8 * 1024
 
@@ -25,3 +26,14 @@ export const encodeShortLived = (text: string): Buffer => {
   bytes.write(text)
   return bytes
 }
+
+const leaveSlab = (bytes: Buffer | null): Buffer | null =>
+  bytes?.buffer.byteLength === SLAB_BYTES ? Buffer.from(bytes) : bytes
+
+/** For a result that has to wait. Its slices could keep many times its size alive, which no memory budget would count. */
+export const leaveSlabs = (record: MirrorRecord): MirrorRecord => ({
+  ...record,
+  key: leaveSlab(record.key),
+  value: leaveSlab(record.value),
+  headers: record.headers.map(({ key, value }) => ({ key, value: leaveSlab(value) }))
+})

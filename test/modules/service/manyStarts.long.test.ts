@@ -63,3 +63,11 @@ itVirtual(
       assert.isAtLeast(new Set(deferred.map(({ atMs }) => atMs)).size, 5)
     })
 )
+
+itVirtual("that work waits for at most a minute, however long the queue is", () =>
+  Effect.gen(function*() {
+    const { counts, deferred } = yield* startShops(1_200, 1_000)
+    yield* Effect.sleep("62 seconds")
+    assert.isBelow(counts.begun, 1_200)
+    assert.isNotEmpty(deferred)
+  }))

@@ -34,7 +34,7 @@ const makeCentre = Effect.gen(function*() {
 
 const mentionsShop = ({ request }: Passing): boolean => JSON.stringify(request).includes("shop")
 
-itVirtual("it does not ask for the group of each of those flows", () =>
+itVirtual("it does not request the group of each of those flows", () =>
   Effect.gen(function*() {
     const world = yield* makeCentre
     const described: Array<Passing> = []
@@ -60,7 +60,7 @@ itVirtual("it is still refused if one more flow mirrors its topic back", () =>
   }))
 
 itVirtual(
-  "it does not look on its target for the flows to sites that it has not reached",
+  "it does not check its target for the flows to sites that it has not reached",
   () =>
     Effect.gen(function*() {
       const clusters = Object.fromEntries(SHOPS.map((name) => [name, { "bootstrap.servers": `${name}.invalid:9092` }]))
