@@ -1,5 +1,5 @@
 /** A flow with `partitioning: key` writes each record once, to its key's partition and in its key's order. */
-import { assert, describe, vi } from "@effect/vitest"
+import { assert, describe } from "@effect/vitest"
 import { Effect } from "effect"
 import { crc32 } from "node:zlib"
 import { readOrigin } from "../../../src/mirror/copy/deadLetters.ts"
@@ -266,17 +266,16 @@ itVirtual(
         yield* world.runAs(world.withModule(name, body))
         return world
       })
-      const response = Promise.withResolvers()
-      const lookUp = vi.fn(() => response.promise)
-      vi.stubGlobal("lookUp", lookUp)
-      yield* Effect.addFinalizer(() => Effect.sync(() => vi.unstubAllGlobals()))
-      const slow = yield* start("slow", "return lookUp().then(() => record)")
-      yield* slow.until("the call", () => lookUp.mock.calls.length > 0)
+      const calls: Array<() => void> = []
+      process.on("lookup", (respond) => calls.push(respond))
+      yield* Effect.addFinalizer(() => Effect.sync(() => process.removeAllListeners("lookup")))
+      const slow = yield* start("slow", `return new Promise((end) => process.emit("lookup", () => end(record)))`)
+      yield* slow.until("the call", () => calls.length > 0)
       const fast = yield* start("fast", "return record")
       yield* fast.until("the other flow's copy", () => fast.values(COPY).length === 1)
-      response.resolve(null)
-      yield* slow.until("the copy", () => slow.values(COPY).length === 1)
+      calls[0]()
+      yield* slow.until("the call's end", () => slow.values(COPY).length === 1 || calls.length > 1)
       assert.deepStrictEqual(slow.lines.filter((line) => line.includes("changes its key")), [])
-      assert.lengthOf(lookUp.mock.calls, 1)
+      assert.lengthOf(calls, 1)
     })
 )
