@@ -4,10 +4,11 @@
  *
  *   --gb 1                  the backlog's values
  *   --modes share,consumer  the flow's group.protocol in each run
+ *   --checkout FOLDER       measures another checkout
  */
 import { execFileSync } from "node:child_process"
 import { writeFileSync } from "node:fs"
-import { join } from "node:path"
+import { join, resolve } from "node:path"
 import { setTimeout as sleep } from "node:timers/promises"
 import { parseArgs } from "node:util"
 import { type Bootstrap, openLoader } from "../test/kit/loader.ts"
@@ -25,8 +26,13 @@ const POLL_MS = 50
 const TIMEOUT_MS = 600_000
 
 const { values } = parseArgs({
-  options: { gb: { type: "string", default: "1" }, modes: { type: "string", default: "share,consumer" } }
+  options: {
+    checkout: { type: "string", default: projectRoot },
+    gb: { type: "string", default: "1" },
+    modes: { type: "string", default: "share,consumer" }
+  }
 })
+const checkout = resolve(values.checkout)
 const records = Math.round(Number(values.gb) * 1e9 / VALUE_BYTES)
 const modes = values.modes.split(",")
 if (!(records > 0)) throw new Error("--gb must be a number above 0")
@@ -61,11 +67,11 @@ const measure = async (session: Session, mode: "share" | "consumer"): Promise<vo
   await createTopics(source, live, LIVE)
   await createTopics(target, direct, LIVE)
   const job = { ...route, name, sourcePrefix: live }
-  const { clusters, flows: [flow] } = await runInit(session, { checkout: projectRoot, peer: mode }, job)
+  const { clusters, flows: [flow] } = await runInit(session, { checkout, peer: mode }, job)
   const flows = [{ ...flow, topics: [`${live}0`, `${backlog}0`], "group.protocol": mode }]
   const file = join(session.folder, `${name}.json`)
   writeFileSync(file, JSON.stringify({ clusters, flows, http: { listen: false } }))
-  const program = join(projectRoot, "bin/onceover")
+  const program = join(checkout, "bin/onceover")
   const command = (...args: ReadonlyArray<string>) => execFileSync(program, [...args, file], { stdio: "pipe" })
   command("run", "--until-caught-up")
   const service = session.spawn(program, ["run", file])
@@ -91,7 +97,7 @@ const measure = async (session: Session, mode: "share" | "consumer"): Promise<vo
   for (const cluster of [source, target]) await deleteNamed(cluster, [name])
 }
 
-execFileSync(process.execPath, [join(projectRoot, "scripts/bundle.ts")])
+execFileSync(process.execPath, [join(checkout, "scripts/bundle.ts")])
 const plain = await openSession()
 const fill = makeFill(plain)
 try {
