@@ -66,8 +66,8 @@ itVirtual(
 
 itVirtual("that work waits for at most a minute, however long the queue is", () =>
   Effect.gen(function*() {
-    const { counts, deferred } = yield* startShops(1_200, 1_000)
-    yield* Effect.sleep("62 seconds")
-    assert.isBelow(counts.begun, 1_200)
+    const { counts, deferred } = yield* startShops(1_000, 1_000)
+    yield* Effect.sleep(61_500)
+    assert.isBelow(counts.begun, 1_000)
     assert.isNotEmpty(deferred)
   }))
