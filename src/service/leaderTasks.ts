@@ -33,8 +33,8 @@ const checkControlTopic = Effect.gen(function*() {
 })
 
 /**
- * Returns what the syncs of configs, ACLs and deletions, and the check of the copies, wait for. Only a flow on which no standby depends
- * lets other flows start first.
+ * Returns the wait that precedes the syncs of configs, ACLs and deletions, and the check of the copies. It ends at once unless the flow
+ * has `failover.enabled: false`, because a standby depends on that work.
  */
 const deferToOtherStarts = Effect.gen(function*() {
   const { catchUp, flow } = yield* Flow

@@ -86,7 +86,7 @@ interface Running {
 type StartFlow = (flow: ResolvedFlow) => Effect.Effect<StartedFlow>
 
 const CONDITIONS_INTERVAL_MS = 5_000
-/** The retries of hundreds of offline sites can keep the queue of starts long. */
+/** Limits the wait for `OtherStarts`, because the retries of hundreds of offline sites can keep the queue long. */
 const MAX_DEFERRAL_MS = 60_000
 
 /** Runs every enabled flow until it is interrupted, or has caught up under `untilCaughtUp`. Fails if no flow can run. */
@@ -161,7 +161,7 @@ const makeLauncher = Effect.fnUntraced(function*(
     const [queuedFor] = yield* Effect.timed(slots.take(state.beganRunning.next))
     state.startSlotAtMs = yield* Clock.currentTimeMillis
     yield* before(handle.flow.name)
-    // The second wait keeps the flows as far apart as their starts were.
+    // Each flow also sleeps for as long as it was queued, so that they do not all begin their deferred work at once.
     const otherStarts = Effect.andThen(slots.awaitQueued, Effect.sleep(queuedFor)).pipe(
       Effect.timeoutOption(MAX_DEFERRAL_MS),
       Effect.asVoid

@@ -44,8 +44,8 @@ export const makeStartSlots: Effect.Effect<StartSlots, never, Scope.Scope> = Eff
 })
 
 /**
- * Completes when work that can wait no longer delays the starts of other flows. The checks of the first flows would otherwise take
- * almost half of the process's time while the last ones have yet to mirror a record.
+ * A flow waits for this before work that is not urgent, so that the queued flows start first. The checks of the first flows would
+ * otherwise take a third of the process's time while the last ones have yet to mirror a record.
  */
 export const OtherStarts = Context.Reference<Effect.Effect<void>>("onceover/OtherStarts", {
   defaultValue: () => Effect.void

@@ -234,12 +234,13 @@ const listChosenTargets = (
 }
 
 /**
- * Leaves out the flows that have stored another source than this flow's target. A centre has the control topics of all its sites'
- * flows, so requesting each one's group would cost the square of their number. A flow that gets another source makes this check at its
- * start, and this flow learns of it up to a minute later.
+ * Leaves out the flows whose control topics show that they read a cluster other than this flow's target. A centre has a flow from each
+ * site, so if every flow described the others' leader groups, the requests would grow with the square of the sites.
+ *
+ * The control topics may be a minute old. A flow that has changed its source since then has checked for loops at its own start.
  */
 const omitThirdClusters = Effect.fnUntraced(function*({ clusters }: SearchingFlow, names: ReadonlyArray<string>) {
-  // A few groups cost less than the control topics.
+  // Describing a few leader groups costs less than reading all control topics.
   if (names.length <= CONCURRENCY) return names
   const others = yield* Effect.option(Effect.timeout(readRecentFlows(clusters.source), REQUEST_TIMEOUT))
   if (Option.isNone(others)) return names

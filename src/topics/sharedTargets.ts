@@ -60,7 +60,7 @@ const judgeDeniedFlows = Effect.fnUntraced(function*(
   const verdicts = new Map<string, true | null>()
   const wasRead = new Set(others.flows.map(({ name }) => name))
   for (const other of siblings.filter(({ name }) => !wasRead.has(name))) {
-    // A broker also denies a topic that does not exist, so a request would not show that the flow has the same target.
+    // The other flow may have another target. A denied read would prove nothing, because a broker also denies a missing topic.
     if (!isSameCluster(config, other.target, flow.target)) {
       yield* failIfUnavailable({ unread: others.unread.filter(({ name }) => name === other.name) })
       continue

@@ -30,7 +30,7 @@ export const encodeShortLived = (text: string): Buffer => {
 const leaveSlab = (bytes: Buffer | null): Buffer | null =>
   bytes?.buffer.byteLength === SLAB_BYTES ? Buffer.from(bytes) : bytes
 
-/** For a result that has to wait. Its slices could keep many times its size alive, which no memory budget would count. */
+/** Copies a stored result out of the slabs. It would otherwise keep whole slabs alive, which no memory budget counts. */
 export const leaveSlabs = (record: MirrorRecord): MirrorRecord => ({
   ...record,
   key: leaveSlab(record.key),
