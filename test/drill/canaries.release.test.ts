@@ -1,18 +1,29 @@
 /** The drill must notice each bug that canaries.ts plants. */
 import { assert, describe, it } from "@effect/vitest"
 import { CANARIES } from "./canaries.ts"
-import { isSwitchable } from "./hooks.ts"
+import { listSwitchable } from "./command.ts"
 import { drill } from "./runDrill.ts"
 
-describe("the drill", () => {
-  let together: ReturnType<typeof drill> | undefined
+/** One process for all of them would reach its time limit on a busy machine. */
+const PROCESSES = 8
 
-  it.each(Object.entries(CANARIES))("detects a mirror that %s", async (name, canary) => {
-    const isShared = isSwitchable(canary)
-    const { err, out } = await (isShared
-      ? together ??= drill("--canary", "all")
-      : drill("--canary", name, "--script", canary.script, "--no-shrink"))
-    assert.include(out, `${isShared ? name : canary.script} breaks invariant ${canary.invariant}:`, out + err)
+const switchable = listSwitchable()
+const batches = Array.from({ length: PROCESSES }, (_, n) => switchable.filter((_, index) => index % PROCESSES === n))
+const others = Object.entries(CANARIES).filter(([name]) => !switchable.includes(name))
+
+describe("the drill", () => {
+  for (const batch of batches) {
+    let together: ReturnType<typeof drill> | undefined
+
+    it.each(batch)("detects a mirror that %s", async (name) => {
+      const { err, out } = await (together ??= drill("--canary", batch.join(",")))
+      assert.include(out, `${name} breaks invariant ${CANARIES[name]!.invariant}:`, out + err)
+    })
+  }
+
+  it.each(others)("detects a mirror that %s", async (name, { invariant, script }) => {
+    const { err, out } = await drill("--canary", name, "--script", script, "--no-shrink")
+    assert.include(out, `${script} breaks invariant ${invariant}:`, out + err)
   })
 
   it("shrinks a failing history to the same transcript every time", async () => {

@@ -44,9 +44,13 @@ const withStage = async <A>(isReal: boolean, work: (stage: Stage) => Promise<A>)
   }
 }
 
-/** Runs the script of each canary that can share a process. Returns 0 if the drill detects them all. */
-const runCanaries = async (print: (text: string) => void): Promise<number> => {
-  const canaries = Object.entries(CANARIES).filter(([, canary]) => isSwitchable(canary))
+/** The canaries that can share a process. */
+export const listSwitchable = (): ReadonlyArray<string> =>
+  Object.keys(CANARIES).filter((name) => isSwitchable(CANARIES[name]!))
+
+/** Runs the script of each canary, all in this process. Returns 0 if the drill detects them all. */
+const runCanaries = async (names: ReadonlyArray<string>, print: (text: string) => void): Promise<number> => {
+  const canaries = Object.entries(CANARIES).filter(([name]) => names.includes(name))
   installHooks(BUDGET_PATCHES, canaries)
   const { runHistory } = await import("./history.ts")
   let missed = 0
@@ -67,6 +71,8 @@ export const drillCommand = async (args: ReadonlyArray<string>, print: (text: st
   const canary = CANARIES[values.canary ?? ""]
   const isReal = values.kafka === "real"
   const scripts = values.script === "all" ? listScripts() : values.script?.split(",")
+  const canaries = values.canary === "all" ? listSwitchable() : values.canary?.split(",") ?? []
+  const knownCanaries = canaries.length > 1 ? listSwitchable() : Object.keys(CANARIES)
   const mistakes = [
     ...(scripts ?? []).flatMap((name) =>
       name.endsWith(".json") && existsSync(name) ? [] : checkChoice("--script", name, listScripts())
@@ -79,13 +85,13 @@ export const drillCommand = async (args: ReadonlyArray<string>, print: (text: st
     ...isReal && SITE_THEMES.includes(values.theme ?? "")
       ? [`--theme ${values.theme} needs --kafka=embedded`]
       : [],
-    ...checkChoice("--canary", values.canary, [...Object.keys(CANARIES), "all"])
+    ...canaries.flatMap((name) => checkChoice("--canary", name, knownCanaries))
   ]
   if (mistakes.length > 0) {
     print(mistakes.join("\n"))
     return 2
   }
-  if (values.canary === "all") return runCanaries(print)
+  if (canaries.length > 1) return runCanaries(canaries, print)
   installHooks([...canary === undefined ? [] : [canary], ...BUDGET_PATCHES])
   const { drawHistory, runHistory, shrink } = await import("./history.ts")
   const histories = new Map(
