@@ -33,8 +33,8 @@ const checkControlTopic = Effect.gen(function*() {
 })
 
 /**
- * Returns the wait that precedes the syncs of configs, ACLs and deletions, and the check of the copies. It ends at once unless the flow
- * has `failover.enabled: false`, because a standby depends on that work.
+ * Returns the wait that precedes the syncs of configs, ACLs and deletions, and the check of the copies. A standby depends on that work, so
+ * only a flow with `failover.enabled: false` waits.
  */
 const deferToOtherStarts = Effect.gen(function*() {
   const { catchUp, flow } = yield* Flow

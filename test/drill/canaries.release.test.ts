@@ -4,7 +4,7 @@ import { CANARIES } from "./canaries.ts"
 import { listSwitchable } from "./command.ts"
 import { drill } from "./runDrill.ts"
 
-/** One process for all of them would reach its time limit on a busy machine. */
+/** On a busy machine, a single process would time out before it had run all switchable canaries. */
 const PROCESSES = 8
 
 const switchable = listSwitchable()

@@ -72,7 +72,7 @@ export const drillCommand = async (args: ReadonlyArray<string>, print: (text: st
   const isReal = values.kafka === "real"
   const scripts = values.script === "all" ? listScripts() : values.script?.split(",")
   const canaries = values.canary === "all" ? listSwitchable() : values.canary?.split(",") ?? []
-  const knownCanaries = canaries.length > 1 ? listSwitchable() : Object.keys(CANARIES)
+  const knownCanaries = canaries.length > 1 ? listSwitchable() : [...Object.keys(CANARIES), "all"]
   const mistakes = [
     ...(scripts ?? []).flatMap((name) =>
       name.endsWith(".json") && existsSync(name) ? [] : checkChoice("--script", name, listScripts())
