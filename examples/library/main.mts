@@ -12,8 +12,8 @@ const customers = Layer.succeed(Customers, {
 
 const program = Effect.gen(function*() {
   const mirror = makeMirrorLayer(yield* Config.String("SOURCE"), yield* Config.String("TARGET"))
-  // `ended` fails if the flow stops for a reason that needs an operator. If the transform was the reason, the ServiceError's
-  // `failures` have its own error and the record's position.
+  // `ended` fails if the flow stops for a reason that needs an operator. A record on which the transform fails blocks only its
+  // partition, which the log and `status` show.
   yield* Mirror.use(({ ended }) => ended).pipe(Effect.provide(Layer.provide(mirror, customers)))
 })
 

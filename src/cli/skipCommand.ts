@@ -13,9 +13,7 @@ const parseSkip = ({ number, text }: Options): SkipRequest => ({
   offset: number("offset") ?? reject("skip needs --offset N")
 })
 
-/** A process whose flow has stopped is no member of the leader election group, so it confirms nothing. */
-const NOT_RUNNING =
-  "the flow is not running; if this record has stopped it, each process that is still up restarts it within seconds"
+const NOT_RUNNING = "the flow is not running; it leaves the record out when it starts"
 
 const describeSkip = ({ flows, offset, partition, topic }: SkipReport): ReadonlyArray<string> =>
   flows.flatMap((result) => [

@@ -20,20 +20,6 @@ export interface RecordPosition {
   readonly offset: number
 }
 
-/** A transform has failed on a record, which the flow can neither tolerate nor dead-letter. A `skip` of it restarts the flow. */
-export class StoppedAtRecord extends FlowStopped {
-  readonly position: RecordPosition
-  readonly topicId: string
-  override readonly cause: Error
-
-  constructor(what: string, { topicId, ...position }: RecordPosition & { readonly topicId: string }, cause: Error) {
-    super({ what })
-    this.position = position
-    this.topicId = topicId
-    this.cause = cause
-  }
-}
-
 /** The flow has stopped cleanly to switch to another binding, and restarts at once. */
 export class GuaranteeChanged extends plainError("GuaranteeChanged") {}
 
@@ -69,7 +55,7 @@ export type OpenError = WireError | ClusterUnusable | FlowStopped | SettingsErro
 /** A step needs something that is missing or could not be read, such as the offset map or a part of a snapshot. */
 export class Unavailable extends plainError("Unavailable") {}
 
-/** Why one flow has stopped, or could not start. */
+/** Why one flow has stopped or could not start, or a record on which a transform's failure has blocked a job. */
 export interface FlowFailure extends Partial<RecordPosition> {
   readonly flow: string
   /** What the program's transform has thrown or failed with, as the same value. Otherwise it is onceover's error. */
@@ -94,7 +80,7 @@ export class ServiceError
     this.#failures = failures
   }
 
-  /** One entry for each flow that has stopped or could not start. */
+  /** One entry for each flow that has stopped or could not start, and for each partition that a transform has blocked. */
   get failures(): ReadonlyArray<FlowFailure> {
     return this.#failures
   }

@@ -22,7 +22,6 @@ import type { WireError } from "../kafka/wire/errors.ts"
 import { partitionNameOf } from "../kafka/wire/partitionName.ts"
 import { poll as pollUntil } from "../kafka/wire/poll.ts"
 import { nowMs } from "../kafka/wire/retry.ts"
-import type { FlowStopped } from "../flow/errors.ts"
 import { CONTEXT_BYTES } from "./copy/deadLetters.ts"
 import { acknowledgeCommitted, type Acknowledger, chooseAcknowledger } from "./acknowledgements.ts"
 import { type CallScheduler, SLOW_CALL_MS } from "./callScheduler.ts"
@@ -34,7 +33,7 @@ import { MAX_PARTITIONS } from "./queue.ts"
 import type { Sequencer } from "./sequencer.ts"
 import { fitsWithEntry, outputsOf, writeWithEntry, writeWork } from "./write.ts"
 
-export type LaneError = ProducerError | BindingStopped | WireError | FlowStopped
+export type LaneError = ProducerError | BindingStopped | WireError
 
 /** How long a failed or interrupted lane waits for a transaction to end. The target may be unreachable. */
 const END_TIMEOUT_MS = 5_000
@@ -48,7 +47,7 @@ interface Lane<E> {
 
 type FailedOutcome = Exclude<Outcome, { readonly kind: "committed" }>
 
-/** Runs until `stopping`. Fails on a fatal error of the source or the target, or if a record stops the flow. */
+/** Runs until `stopping`. Fails on a fatal error of the source or the target. */
 export const runLane = <E>(options: LaneOptions<E>): Effect.Effect<void, E | LaneError, Scope.Scope> =>
   Effect.gen(function*() {
     const context = yield* makeContext(options)

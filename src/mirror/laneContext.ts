@@ -75,7 +75,7 @@ export interface LaneOptions<E> {
   readonly raiseLimit?: (rejection: Rejection) => Effect.Effect<boolean>
   /** The records that an operator has told the flow to leave out. Null if the flow cannot leave any out. */
   readonly skips?: Skips | null
-  /** How the operator starts a stopped flow again, as the end of a sentence. */
+  /** How the operator makes the flow load its transforms again, as the end of a sentence. */
   readonly reloadAdvice?: string
   /** Returns why a delivery must wait before the lane mirrors or acknowledges any of it, or null. */
   readonly admit: (delivery: Delivery) => WaitReason | null

@@ -1,5 +1,6 @@
 /** Applies lane events to the flow's state, metrics and log. */
 import type { FlowMetrics } from "../metrics/flowMetrics.ts"
+import { RecordRefused } from "../txn/producer/produceErrors.ts"
 import { pluralize } from "../util/plural.ts"
 import { between, format, type RangeSet, rangeSet, size, union } from "../util/offsetRanges.ts"
 import type { Delivery, AckSummary, OffsetAck } from "./sources/delivery.ts"
@@ -133,8 +134,8 @@ export const makeLaneReporter = (
     },
     writeStarted: (wallMs) => state.trackRequest(wallMs),
     transaction: (outcome) => metrics.transaction(outcome),
-    blocked: (delivery, reason, { cause = {}, remedies = [] } = {}) =>
-      state.block(partitionOf(delivery), reason, { cause, remedies }),
+    blocked: (delivery, reason, { cause = {}, failedRecord, remedies = [] } = {}) =>
+      state.block(partitionOf(delivery), reason, { cause, failedRecord, remedies }),
     rejected: (delivery, offset) => {
       const at = partitionOf(delivery)
       if (offset !== undefined) at.rejectedOffsets = union(at.rejectedOffsets ?? [], between(offset, offset + 1))
@@ -143,12 +144,14 @@ export const makeLaneReporter = (
     unblocked: (delivery) => state.unblock(partitionOf(delivery), "lane"),
     deadLettered: (delivery, offsets, error, wallMs) => {
       state.deadLettered += size(offsets)
+      if (!(error instanceof RecordRefused)) state.transformCalls.addLeftOut(delivery.topic, size(offsets))
       state.leftOut.addLeftOut(delivery.topic, size(offsets), true, wallMs)
       metrics.deadLetters(size(offsets))
       logLeftOut(delivery, offsets, "was", "sent to the dead-letter topic", error, wallMs)
     },
     skipped: (delivery, offsets, error, wallMs) => {
       state.skipped += size(offsets)
+      state.transformCalls.addLeftOut(delivery.topic, size(offsets))
       state.leftOut.addLeftOut(delivery.topic, size(offsets), false, wallMs)
       metrics.recordsSkipped("error", size(offsets))
       logLeftOut(delivery, offsets, "is", "skipped (errors.tolerance is all)", error, wallMs)

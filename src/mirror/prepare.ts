@@ -21,6 +21,7 @@ import { type Delivery, deliveryBelow, deliveryFrom, deliveryWithin } from "./so
 import { isOverdue, isRepair } from "./sources/fetchHole.ts"
 import { RecordBlocked, type TransformChain } from "./transforms/chain.ts"
 import { acknowledgeRanges, toSourceRanges } from "./acknowledgements.ts"
+import { BlockingFailure, findFailedRecord, reportBlockingFailure, withBlockingFailures } from "./blockingFailures.ts"
 import type { CallScheduler } from "./callScheduler.ts"
 import { CALL_BACKOFF } from "./deliveryCalls.ts"
 import type { CopyProblem, CopyResult, LaneContext } from "./laneContext.ts"
@@ -189,7 +190,8 @@ const copyWith = Effect.fnUntraced(
       mergeBytes: lane.mergeLimits.get(delivery.topic) ?? MAX_MERGED_BYTES,
       mergeRecords: (shareLimits?.listLimitedTargets(delivery).length ?? 0) > 0 ? SHARE_MERGE_RECORDS : Infinity
     }
-    const copy = (chain: TransformChain | null) => {
+    const copy = (given: TransformChain | null) => {
+      const chain = withBlockingFailures(lane.options, given)
       const rules = { ...resolved.rules, ...limits, chain, placement, ordered: queue.isOrdered }
       if (skipped.length === 0) return tryReading(() => copyPart(delivery, rules))
       transforms.forget(delivery, skipped)
@@ -221,11 +223,15 @@ const copyItem = <E>(
   allowance: GrowthAllowance
 ): Effect.Effect<CopyResult, WireError> => {
   const { copied, delivery, failure } = item
-  const { transforms } = lane
+  const { options, transforms } = lane
+  const failed = findFailedRecord(options.skips, item)
+  if (failed !== undefined) {
+    return Effect.sync(() => Result.fail({ ...reportBlockingFailure(options, delivery, failed), isUnreadable: false }))
+  }
   // Its batches may contain a record that an operator has skipped since.
   if (copied !== null && findSkipped(lane, delivery).length === 0) {
     // The partition count by which its keys were placed may have changed since.
-    if (failure === null && lane.options.placement === undefined) return Effect.succeed(Result.succeed(copied))
+    if (failure === null && options.placement === undefined) return Effect.succeed(Result.succeed(copied))
     return Effect.catch(
       ensureOutputs(lane, delivery, copied, (topic) => `the target has no topic ${topic}`),
       ({ message }) => Effect.succeed(Result.fail({ reason: message, isUnreadable: false }))
@@ -265,11 +271,15 @@ const RESTORE_SERVICE = {
 
 /** Returns why a record waits for another call, and reports it as rejected if only the operator can help. */
 const reportRetry = <E>(
-  { options: { events, skips } }: LaneContext<E>,
+  { options }: LaneContext<E>,
   delivery: Delivery,
   offset: number,
   { error, transform }: Pick<CopyFailure, "error" | "transform">
 ): WaitReason => {
+  const { events, skips } = options
+  if (error instanceof BlockingFailure) {
+    return reportBlockingFailure(options, delivery, { offset, transform, error: error.cause })
+  }
   if (error instanceof RecordBlocked) {
     events.rejected(delivery, offset)
     return { reason: `offset ${offset} cannot be mirrored: ${error.message}` }
@@ -314,9 +324,11 @@ const setAsideUnfinished = Effect.fnUntraced(
         !(error instanceof RecordBlocked)
       yield* acknowledgeRanges(lane, delivery, failedOffsetsOf(retriable.filter(mayRelease)), "release")
       const kept = retriable.filter((failure) => !mayRelease(failure))
-      const [problem] = kept.map((failure) => reportRetry(lane, delivery, failure.original.offset, failure))
-      if (problem !== undefined) {
-        waiting.push(postponeItem(narrowItem(item, deliveryWithin(delivery, failedOffsetsOf(kept))), problem, now))
+      // Those that block get an item of their own, because only the others are called again.
+      for (const alike of Map.groupBy(kept, ({ error }) => error instanceof BlockingFailure).values()) {
+        const [problem] = alike.map((failure) => reportRetry(lane, delivery, failure.original.offset, failure))
+        const part = narrowItem(item, deliveryWithin(delivery, failedOffsetsOf(alike)))
+        if (problem !== undefined) waiting.push(postponeItem({ ...part, copied: null }, problem, now))
       }
     }
     if (stoppedAt !== null) waiting.push(makeRest(lane, item, stoppedAt, failures.at(-1), now))

@@ -546,8 +546,11 @@ export class LaneQueue {
     return Effect.as(release, rest.ranges.length === 0 ? [] : [makeItem(rest)])
   }
 
+  /** That of the lowest offset. If order is not kept, each retry moves its item to the front, which must not change the reason. */
   #findReason({ aborts, items }: Partition): BlockReason | undefined {
-    return [...items.map(({ failure }) => failure), aborts].find((failure) => failure?.isLasting) ?? undefined
+    const [first] = items.filter(({ failure }) => failure?.isLasting)
+      .sort((a, b) => firstOffsetOf(a.delivery) - firstOffsetOf(b.delivery))
+    return first?.failure ?? (aborts?.isLasting === true ? aborts : undefined)
   }
 
   #report(partition: Partition): void {

@@ -11,10 +11,13 @@ import {
   firstOffsetOf
 } from "./sources/delivery.ts"
 import type { Finding } from "../flow/findings/finding.ts"
+import type { FailedRecord } from "../flow/status/flowState.ts"
 
 /** What /status and the log show for a blocked partition. */
 export interface BlockReason extends Partial<Pick<Finding, "cause" | "remedies">> {
   readonly reason: string
+  /** Set if the reason is a transform's failure, which no retry ends. */
+  readonly failedRecord?: FailedRecord
 }
 
 /** Why records cannot be written now. */

@@ -1,21 +1,20 @@
 /**
  * Decides what becomes of a record that a transform or the target rejects. A rejected batch is split until the record is found.
- * As configured, the record is then dead-lettered or skipped, or it blocks its partition or stops the flow.
+ * As configured, the record is then dead-lettered or skipped, or it blocks its partition. blockingFailures.ts has the last
+ * case for a transform.
  */
 import { Clock, Effect } from "effect"
 import { isMissing, isPermanentRejection, type ProduceFailure, RecordRefused } from "../txn/producer/produceErrors.ts"
 import { iterateRecords, type Rec } from "../kafka/wire/batch/records.ts"
-import { partitionNameOf } from "../kafka/wire/partitionName.ts"
 import { ProtocolError } from "../kafka/wire/protocol/bytes.ts"
 import { MESSAGE_TOO_LARGE, RECORD_LIST_TOO_LARGE } from "../kafka/wire/protocol/errorCodes.ts"
-import { type FlowStopped, StoppedAtRecord } from "../flow/errors.ts"
+import { describeFailure } from "./blockingFailures.ts"
 import { type CopyFailure, type DeadLetter, type Output, sourceOffset } from "./copy/copyUnit.ts"
 import { type DeadLetters, groupIntoBatches } from "./copy/deadLetters.ts"
 import { MAX_MERGED_BYTES } from "./copy/planBatches.ts"
 import { selectRecords, viewOf } from "./copy/splitOutputs.ts"
 import { copyRecord } from "./transforms/transform.ts"
 import type { Delivery } from "./sources/delivery.ts"
-import { RetriesExhausted } from "./transforms/retries.ts"
 import type { MirrorRecord } from "./transforms/transform.ts"
 import type { LaneContext } from "./laneContext.ts"
 import { FIRST_BACKOFF_MS, type WaitReason } from "./queueItem.ts"
@@ -43,19 +42,6 @@ const STORE_POSITION = {
 }
 const AWAIT_TOPIC = { text: "The flow keeps trying. If the target's error persists, fix its cause" }
 
-/** `fix` is what the operator has to do before a reload starts the flow again. */
-const stopFlow = <E>(
-  { options: { reloadAdvice = "restart the flow", skips } }: LaneContext<E>,
-  delivery: Delivery,
-  { cause, fix, message, offset }: { cause: Error; fix: string; message: string; offset: number }
-): FlowStopped => {
-  const kept = { message, remedies: [{ text: `${fix}, and ${reloadAdvice}` }] }
-  const advice = { message, remedies: suggestSkip(skips, kept, delivery, offset).remedies }
-  const { partition, topic, topicId } = delivery
-  const error = new StoppedAtRecord(describeFinding(advice), { topic, topicId, partition, offset }, cause)
-  return Object.assign(error, { advice })
-}
-
 const toTargetCause = (error: ProduceFailure): FindingCause => ({
   cluster: "target",
   ...error._tag === "PartitionBlocked" && { errorCode: error.code }
@@ -72,9 +58,6 @@ const toMirrorRecord = (output: Output, { headers, key, timestamp, value }: Rec,
   const { source: { partition } = output, topic } = output
   return copyRecord({ topic, partition, offset: sourceOffset(output, n), timestamp, key, value, headers })
 }
-
-const describeFailure = (delivery: Delivery, offset: number, transform: string, { message }: Error): string =>
-  `transform "${transform}" failed on ${partitionNameOf(delivery)} offset ${offset}: ${message}`
 
 /** Gathers what may explain why the target rejects a record. */
 const readRejection = Effect.fnUntraced(
@@ -99,7 +82,7 @@ const explainLetter = <E>(lane: LaneContext<E>, delivery: Delivery, letter: Dead
       readRejection(lane, delivery, record, rejectedBytes, error),
       (one) => describeFinding(adviseOnRejection(one))
     )
-    : Effect.succeed(describeFailure(delivery, record.offset, executor, error))
+    : Effect.succeed(describeFailure(delivery, { offset: record.offset, transform: executor, error }))
 }
 
 /** Encodes dead-letter records, and creates their topic if it is missing. */
@@ -133,29 +116,19 @@ const encodeLetters = Effect.fnUntraced(
   }
 )
 
-/** Returns the dead letters for records that transforms failed on. Without a topic for them, it skips them or stops the flow. */
+/** Returns the dead letters for records that transforms failed on. Without a topic for them, the records are skipped. */
 export const divertFailures = Effect.fnUntraced(function*<E>(
   lane: LaneContext<E>,
   delivery: Delivery,
   failures: ReadonlyArray<CopyFailure>
-): Effect.fn.Return<Replacement, FlowStopped> {
-  const { deadLetter, errorsTolerance } = lane.options
-  if (deadLetter !== null) {
-    const { topic: sourceTopic, topicId: sourceTopicId } = delivery
-    const atMs = yield* Clock.currentTimeMillis
-    const toLetter = ({ error, original: record, transform: executor }: CopyFailure): DeadLetter => (
-      { record, sourceTopic, sourceTopicId, stage: "TRANSFORMATION", executor, error, atMs }
-    )
-    return yield* encodeLetters(lane, delivery, failures.map(toLetter))
-  }
-  const fatal = failures.find(({ error }) => errorsTolerance === "none" || error instanceof RetriesExhausted)
-  if (fatal === undefined) return []
-  const { error, original: { offset }, transform } = fatal
-  const [why, fix] = error instanceof RetriesExhausted
-    ? [", and there is no dead-letter topic", "Restore the service that the transform calls"]
-    : [" (errors.tolerance is none and there is no dead-letter topic)", "Correct the transform"]
-  const message = describeFailure(delivery, offset, transform, error) + why
-  return yield* stopFlow(lane, delivery, { cause: error, fix, message, offset })
+): Effect.fn.Return<Replacement> {
+  if (lane.options.deadLetter === null) return []
+  const { topic: sourceTopic, topicId: sourceTopicId } = delivery
+  const atMs = yield* Clock.currentTimeMillis
+  const toLetter = ({ error, original: record, transform: executor }: CopyFailure): DeadLetter => (
+    { record, sourceTopic, sourceTopicId, stage: "TRANSFORMATION", executor, error, atMs }
+  )
+  return yield* encodeLetters(lane, delivery, failures.map(toLetter))
 })
 
 const handleRejectedLetters = Effect.fnUntraced(function*<E>(
@@ -163,7 +136,7 @@ const handleRejectedLetters = Effect.fnUntraced(function*<E>(
   delivery: Delivery,
   letters: DeadLetters,
   error: ProduceFailure
-): Effect.fn.Return<Replacement, FlowStopped> {
+): Effect.fn.Return<Replacement> {
   const { deadLetter, events, skips } = lane.options
   const [first] = letters
   if (error._tag === "RecordRefused" && letters.length > 1 && deadLetter !== null) {
@@ -177,9 +150,10 @@ const handleRejectedLetters = Effect.fnUntraced(function*<E>(
     events.rejected(delivery, offset)
     return suggestSkip(skips, { message, remedies: [STORE_POSITION] }, delivery, offset)
   }
-  if (first.stage === "TRANSFORMATION" && isPermanentRejection(error) && !isMissing(error)) {
-    const fix = `Let the mirror write to ${error.topic}`
-    return yield* stopFlow(lane, delivery, { cause: first.error, fix, message, offset })
+  if (isPermanentRejection(error) && !isMissing(error)) {
+    events.rejected(delivery, offset)
+    const allow = { text: `Let the mirror write to ${error.topic}. The flow keeps trying` }
+    return suggestSkip(skips, { message, remedies: [allow] }, delivery, offset)
   }
   return { ...suggestSkip(skips, { message, remedies: [AWAIT_TOPIC] }, delivery, offset), quietMs: PARTITION_QUIET_MS }
 })
@@ -262,7 +236,7 @@ export const handleRejection = <E>(
   delivery: Delivery,
   output: Output,
   error: ProduceFailure
-): Effect.Effect<Replacement, FlowStopped> => {
+): Effect.Effect<Replacement> => {
   if (output.letters !== undefined) return handleRejectedLetters(lane, delivery, output.letters, error)
   return error._tag === "RecordRefused"
     ? handleRejectedRecords(lane, delivery, output, error)

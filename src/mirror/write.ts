@@ -11,7 +11,6 @@ import type { ProduceFailure, ProducerError } from "../txn/producer/produceError
 import { fromOffsets, intersect, rangeSet, subtract } from "../util/offsetRanges.ts"
 import { partitionNameOf } from "../kafka/wire/partitionName.ts"
 import { nowMs } from "../kafka/wire/retry.ts"
-import type { FlowStopped } from "../flow/errors.ts"
 import { type CopyUnit, failedOffsetsOf, makeUnitWithoutOutput, type Output, sourceOffsetsOf } from "./copy/copyUnit.ts"
 import { deliveryWithin } from "./sources/delivery.ts"
 import { listCoveredRanges } from "./acknowledgements.ts"
@@ -137,7 +136,7 @@ const writeInRounds = Effect.fnUntraced(function*<E>(
   lane: LaneContext<E>,
   txn: LaneTransaction,
   partitions: ReadonlyArray<PartitionWrite>
-): Effect.fn.Return<void, ProducerError | BindingStopped | FlowStopped> {
+): Effect.fn.Return<void, ProducerError | BindingStopped> {
   const untilMs = (yield* nowMs) + MAX_WRITE_MS
   /** The target partitions that accept no batch, for example because of an ACL. This write does not try them again. */
   const closed = new Map<string, ProduceFailure>()

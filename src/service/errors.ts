@@ -1,5 +1,5 @@
 import type { GroupCollisionError } from "../kafka/group/groupType.ts"
-import type { GuaranteeChanged, OpenError, RequirementsUnmet, RestartRequested } from "../flow/errors.ts"
+import type { FlowStopped, GuaranteeChanged, OpenError, RequirementsUnmet, RestartRequested } from "../flow/errors.ts"
 import type { LaneError } from "../mirror/lane.ts"
 import type { TransformError } from "../mirror/transforms/transformError.ts"
 import type { SchemasUnavailable } from "../sync/schemas/copier.ts"
@@ -16,5 +16,6 @@ export type FlowError =
   | ReplayNotStarted
   | LaneSourceError
   | LaneError
+  | FlowStopped
   | GuaranteeChanged
   | RestartRequested

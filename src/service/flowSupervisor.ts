@@ -14,7 +14,6 @@ import {
   Tracer
 } from "effect"
 import { findFindingIn, toAdvice } from "../flow/findings/remedy.ts"
-import { poll } from "../kafka/wire/poll.ts"
 import { PackageUnavailable } from "../util/lazyRequire.ts"
 import { pluralize } from "../util/plural.ts"
 import {
@@ -24,8 +23,7 @@ import {
   isOutage,
   RequirementsUnmet,
   RestartRequested,
-  StartRefused,
-  StoppedAtRecord
+  StartRefused
 } from "../flow/errors.ts"
 import { ControlTopicUnreadable } from "../flow/control/controlAccess.ts"
 import type { FlowHandle } from "./flowHandle.ts"
@@ -56,13 +54,11 @@ export interface Supervision {
   readonly run: (handle: FlowHandle) => Effect.Effect<void, FlowError, Scope.Scope>
   /** Ends once the flow runs. `failure` returns the error of its last start. */
   readonly showLastKnown: (handle: FlowHandle, failure: () => unknown) => Effect.Effect<void>
-  readonly awaitSkip: (handle: FlowHandle, stopped: StoppedAtRecord) => Effect.Effect<void>
   /** These two are as in `ServiceOptions`. */
   readonly waitsForClusters?: boolean
   readonly outageAdvice?: string
 }
 
-const FAILING_POLL_MS = 500
 const MAX_RESTART_DELAY_MS = 60_000
 const RESTART_DELAYS = Schedule.min([Schedule.exponential("1 second"), Schedule.spaced(MAX_RESTART_DELAY_MS)])
 
@@ -100,10 +96,7 @@ const repeatRuns = Effect.fnUntraced(function*(supervised: Supervised, supervisi
       case "await-operator":
         state.setState("failed", finding, endedAtMs)
         if (!isServiceFailing(supervision.all())) yield* Effect.logError(`the flow has stopped: ${reason}`)
-        if (!(yield* isSkippedLater(handle, error, supervision))) return
-        state.setState("starting", null, yield* Clock.currentTimeMillis)
-        yield* Effect.logInfo("restarting the flow, because the record that stopped it was skipped")
-        continue
+        return
       case "change-guarantee":
         state.setState("retrying", finding, endedAtMs)
         yield* Effect.logWarning(`restarting the flow because its guarantee changes: ${reason}`)
@@ -129,19 +122,6 @@ const repeatRuns = Effect.fnUntraced(function*(supervised: Supervised, supervisi
   state.setState("stopped", null, yield* Clock.currentTimeMillis)
   yield* Effect.logInfo(`the flow has stopped; since it was started it has ${describeTotals(state)}`)
 })
-
-/** Waits until the record that has stopped the flow is skipped. A job does not wait, and neither does a service with no flow left. */
-const isSkippedLater = (
-  handle: FlowHandle,
-  error: unknown,
-  { all, awaitSkip }: Supervision
-): Effect.Effect<boolean> => {
-  if (!(error instanceof StoppedAtRecord) || handle.catchUp !== null || isServiceFailing(all())) {
-    return Effect.succeed(false)
-  }
-  const failing = poll(Effect.void, { intervalMs: FAILING_POLL_MS, until: () => isServiceFailing(all()) })
-  return Effect.raceFirst(Effect.as(failing, false), Effect.as(awaitSkip(handle, error), true))
-}
 
 export type FailureReaction = "await-operator" | "change-guarantee" | "restart-at-once" | "await-cluster" | "back-off"
 
@@ -195,7 +175,7 @@ const recordFailure = Effect.fnUntraced(function*(
   const { flow, started } = supervised.handle
   const hasStarted = Deferred.isDoneUnsafe(started)
   const isWaiting = reaction === "await-cluster"
-  supervised.lastFailure = toFailure(flow.name, error)
+  supervised.lastFailure = { flow: flow.name, cause: unwrapThrown(error) }
   const message = addSentence(reason, isOutage(error) ? outageAdvice : undefined)
   yield* Deferred.succeed(supervised.firstStart, hasStarted || isWaiting ? null : message)
   if (supervised.startup === "pending" && !isWaiting) supervised.startup = hasStarted ? "passed" : "failed"
@@ -236,12 +216,6 @@ const describeCause = (cause: Cause.Cause<unknown>): string => {
   const error = Cause.squash(cause)
   return error instanceof Error ? error.message : String(error)
 }
-
-const toFailure = (flow: string, error: unknown): FlowFailure => ({
-  flow,
-  cause: unwrapThrown(error),
-  ...error instanceof StoppedAtRecord && error.position
-})
 
 const addSentence = (text: string, sentence: string | undefined): string =>
   sentence === undefined ? text : `${text}${/[.?]$/.test(text) ? "" : "."} ${sentence}`

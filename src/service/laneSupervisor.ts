@@ -61,6 +61,7 @@ const watchStuckPartitions = Effect.gen(function*() {
     doneIn: ledger === null ? undefined : toDoneLookup(ledger).doneIn
   })
   blocked.watchSource(stuck.whyStuck)
+  if ((yield* Flow).flow.shareAcknowledgementMode === "implicit") blocked.expectHeldUpLanes()
   yield* Effect.forkChild(stuck.watch)
   return stuck
 })

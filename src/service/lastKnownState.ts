@@ -6,17 +6,15 @@
  * of each topic, the last known lag, and the last verdict on whether the flow could fail over. It also starts the reverse flow, once
  * a control topic shows that `reverse` has handed topics to it.
  *
- * A flow that a record has stopped follows its control topic in the same way, to learn of a `skip`.
- *
  * The task only reads. It joins no group, so a command such as `promote` does not wait for this process.
  */
-import { Clock, Deferred, Effect } from "effect"
+import { Clock, Effect } from "effect"
 import { listDirections } from "../config/reverseFlow.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
 import { poll } from "../kafka/wire/poll.ts"
 import type { FailoverStatus } from "../metrics/failoverStatus.ts"
 import { connectTarget } from "../flow/connect.ts"
-import { ClusterUnusable, RequirementsUnmet, type StoppedAtRecord } from "../flow/errors.ts"
+import { ClusterUnusable, RequirementsUnmet } from "../flow/errors.ts"
 import { hasSelection, listClosedTopics } from "../flow/state/directions.ts"
 import { readCommands } from "../flow/state/flowCommands.ts"
 import { toTopicState } from "../flow/state/topicStates.ts"
@@ -27,7 +25,6 @@ import { makeStoppedHeartbeatFilter } from "../topics/stoppedHeartbeats.ts"
 import { listNamedTopics } from "../topics/storedTopics.ts"
 import { toFailoverStatus } from "../checks/failover/readiness/readinessVerdict.ts"
 import { judgeWhileWaiting, listStoredLags } from "../checks/failover/readiness/waitingVerdict.ts"
-import { contains } from "../util/offsetRanges.ts"
 import type { FlowHandle } from "./flowHandle.ts"
 import { listStoredTopics } from "../flow/state/identities.ts"
 
@@ -68,19 +65,6 @@ const followControlTopic = (
     Effect.forever
   )
 }
-
-/** Completes once an operator has skipped the record. */
-export const awaitSkip = Effect.fnUntraced(
-  function*(config: ResolvedConfig, flow: ResolvedFlow, { position, topicId }: StoppedAtRecord) {
-    const skipped = yield* Deferred.make<void>()
-    const onRead = (records: ControlRecords) =>
-      contains(readCommands(records).skippedIn({ ...position, topicId }), position.offset)
-        ? Deferred.succeed(skipped, undefined)
-        : Effect.void
-    const follow = followControlTopic(config, flow, { onRead, onProblem: () => Effect.void })
-    yield* Effect.raceFirst(Deferred.await(skipped), follow)
-  }
-)
 
 /**
  * Starts the reverse flow if its own control topic, which is on this flow's source, shows that it has topics. After `reverse`,

@@ -110,9 +110,11 @@ const connect = Effect.gen(function*() {
 const buildRouting = Effect.gen(function*() {
   const run = yield* Flow
   const { config, flow, metrics: { masks, transformCall }, state } = run
-  const onCall: OnTransformCall = (name, seconds, failure) => {
+  const onCall: OnTransformCall = (name, seconds, failure, record) => {
     transformCall(name, seconds, failure !== null)
     state.transformCalls.add(name, failure)
+    // Only a job judges a transform by topic.
+    if (run.catchUp !== null) state.transformCalls.addResult(name, record, failure !== null)
   }
   const { mayLogRecords, transforms } = flow
   const schemas = yield* openTransformSchemas(config, flow, IN_LANE)

@@ -5,7 +5,8 @@
  * - The service fails, with one line per flow, if no flow could start or all have failed permanently.
  * - Under `waitsForClusters`, a start that meets an outage does not count, and the flow shows its last known state meanwhile.
  * - A flow starts its reverse flow when it sees that a topic was reversed.
- * - A reload restarts only the flows that the new configuration affects (reload.ts), and those that have failed.
+ * - A reload restarts only the flows that the new configuration affects (reload.ts), and those that have failed or in
+ *   which a transform's failure blocks a partition.
  * - On interruption, open transactions get shutdown.timeout.ms to finish. Records still held after that are released.
  */
 import { Clock, type Context, Deferred, Effect, Exit, Fiber, Scope } from "effect"
@@ -19,14 +20,16 @@ import { findOwnUrl } from "../metrics/ownUrl.ts"
 import { registerProcessMetrics } from "../metrics/processMetrics.ts"
 import type { StatusInput } from "../metrics/status.ts"
 import { listModules } from "../mirror/transforms/moduleVersions.ts"
+import { unwrapThrown } from "../mirror/transforms/userErrors.ts"
 import { VERSION } from "../version.ts"
 import { checkTransforms } from "./brokenTransforms.ts"
 import { CatchUp } from "./catchUp/catchUp.ts"
-import { type OpenError, ServiceError } from "../flow/errors.ts"
+import { describeCaughtUp, listFailedTopics } from "./catchUp/leftOutRecords.ts"
+import { type FlowFailure, type OpenError, ServiceError } from "../flow/errors.ts"
 import { runFlow } from "./flow.ts"
 import type { FlowHandle } from "./flowHandle.ts"
 import { hasNoFlowStarted, type Supervised, superviseFlow, type Supervision } from "./flowSupervisor.ts"
-import { awaitSkip, showLastKnownState } from "./lastKnownState.ts"
+import { showLastKnownState } from "./lastKnownState.ts"
 import { releaseIdleMemory } from "./idleMemory.ts"
 import { findStartupOnlyChanges, followFile, isFlowUnchanged } from "./reload.ts"
 import { FlowState } from "../flow/status/flowState.ts"
@@ -172,8 +175,7 @@ const makeLauncher = Effect.fnUntraced(function*(
     ...options,
     all,
     run: runInSlot,
-    showLastKnown: (handle, failure) => showLastKnownState(running.config, handle, failure),
-    awaitSkip: ({ flow }, stopped) => awaitSkip(running.config, flow, stopped)
+    showLastKnown: (handle, failure) => showLastKnownState(running.config, handle, failure)
   }
   // A flow that has waited for a cluster may be the last to fail its first start, while the others are still retrying.
   const noFlowStarted = yield* Deferred.make<void>()
@@ -271,6 +273,11 @@ const makeSupervised = Effect.fnUntraced(function*(
 const makeServiceError = (lines: ReadonlyArray<string>, failed: ReadonlyArray<Supervised>): ServiceError =>
   new ServiceError({ lines, failures: failed.flatMap(({ lastFailure }) => lastFailure ?? []) })
 
+const listFailedRecords = ({ handle: { flow, state } }: Supervised): ReadonlyArray<FlowFailure> =>
+  Array.from(state.failedRecords, ([{ partition, topic }, { error, offset }]) => (
+    { flow: flow.name, cause: unwrapThrown(error), topic, partition, offset }
+  ))
+
 const failIfAny = (
   lines: ReadonlyArray<string>,
   failed: ReadonlyArray<Supervised> = []
@@ -303,12 +310,9 @@ const awaitCaughtUp = Effect.fnUntraced(function*(started: StartedFlow, running:
   const listFailed = () =>
     running.flows.filter((one) => one.handle.state.state === "failed" || (one === started && state.state !== "stopped"))
   const ended = Effect.flatMap(Fiber.await(fiber), () => Effect.fail(makeServiceError([describeEnd()], listFailed())))
-  const messages = yield* Effect.raceFirst(Deferred.await(catchUp.result), ended)
-  yield* Effect.logInfo(
-    messages.length === 0
-      ? "caught up: every record that the source had at the start is mirrored"
-      : "caught up, except for the topics and partitions in the errors that follow"
-  ).pipe(Effect.annotateLogs({ flow: flow.name }))
+  const missed = yield* Effect.raceFirst(Deferred.await(catchUp.result), ended)
+  const messages = [...missed, ...listFailedTopics(handle, running.config.path)]
+  yield* Effect.annotateLogs(Effect.logInfo(describeCaughtUp(state, messages.length === 0)), { flow: flow.name })
   return messages.map((message) => describeFailure(handle, message))
 })
 
@@ -318,7 +322,8 @@ const awaitAllCaughtUp = Effect.fnUntraced(function*(running: Running) {
     Effect.forEach(all, (one) => awaitCaughtUp(one, running), { concurrency: "unbounded" })
   const first = running.flows
   // A flow has started its reverse flow by the time it has caught up.
-  yield* failIfAny([...yield* awaitEach(first), ...yield* awaitEach(running.flows.slice(first.length))].flat())
+  const lines = [...yield* awaitEach(first), ...yield* awaitEach(running.flows.slice(first.length))].flat()
+  if (lines.length > 0) return yield* new ServiceError({ lines, failures: running.flows.flatMap(listFailedRecords) })
 })
 
 /** Stops in two steps: open transactions may finish, then the flows are interrupted. */
@@ -344,7 +349,7 @@ const stop = Effect.fnUntraced(function*(all: ReadonlyArray<StartedFlow>, timeou
   yield* Fiber.interruptAll(all.map(({ fiber }) => fiber))
 })
 
-/** Stops the flows that were removed or changed or have failed, and then starts those that are not running. */
+/** Stops the flows that were removed or changed, have failed or wait at a failed record, and then starts those that are not running. */
 const reload = Effect.fnUntraced(
   function*(running: Running, next: ResolvedConfig, start: StartFlow) {
     const { config, flows } = running
@@ -355,7 +360,7 @@ const reload = Effect.fnUntraced(
     inheritIdentities(config, next)
     // A reverse flow stops and starts with its flow.
     const needsRestart = ({ handle: { flow, state } }: StartedFlow): boolean =>
-      state.state === "failed" ||
+      state.state === "failed" || state.failedRecords.size > 0 ||
       (flow.reverses === undefined && !isFlowUnchanged(config, next, flow.name, state.listSourceTopics()))
     const changed = new Set(flows.filter(needsRestart).map(({ handle: { flow } }) => (flow.reverses ?? flow).name))
     const outdated = flows.filter(({ handle: { flow } }) => changed.has((flow.reverses ?? flow).name))

@@ -61,8 +61,15 @@ export interface PartitionState extends TopicPartition {
   mirroredTimestampMs: number
   /** For the last mirrored batch: the time from its oldest record's timestamp to the target's acknowledgement. */
   latencySeconds: number | null
-  /** The source offsets of the records that blocked the partition because the target rejected them, until the group has passed them. */
+  /** The source offsets of the records that blocked the partition because a transform or the target rejected them, until the group has passed them. */
   rejectedOffsets?: RangeSet
+}
+
+/** A record of a partition on which a transform has failed. */
+export interface FailedRecord {
+  readonly offset: number
+  readonly transform: string
+  readonly error: Error
 }
 
 /** An open transaction on the source, at which a read_committed flow waits. */
@@ -103,6 +110,7 @@ type Blocker = (typeof BLOCKERS)[number]
 
 interface BlockDetails extends Partial<Pick<Finding, "cause" | "remedies">> {
   readonly blocker?: Blocker
+  readonly failedRecord?: FailedRecord | undefined
 }
 
 /** The lanes already log why a cluster does not respond. */
@@ -157,6 +165,8 @@ export class FlowState {
     return this.topicStates.size > 0 && this.topicStates.values().every((state) => state === "promoted")
   }
   readonly partitions = new Map<string, PartitionState>()
+  /** The partitions that a transform's failure blocks in this process. */
+  readonly failedRecords = new Map<PartitionState, FailedRecord>()
   readonly #refused = new WeakSet<PartitionState>()
   readonly #topicIds = new Map<string, string>()
   readonly #acknowledged = new Map<string, RangeSet>()
@@ -235,6 +245,7 @@ export class FlowState {
   /** Starts a new run of the flow. Stalls of the previous run are cleared, and are detected again if they persist. */
   beginRun(): void {
     this.problems.withdrawBlockages()
+    this.failedRecords.clear()
     for (const at of this.partitions.values()) this.#refused.delete(at)
   }
 
@@ -369,7 +380,9 @@ export class FlowState {
     this.#acknowledged.delete(key)
   }
 
-  block(at: PartitionState, message: string, { blocker = "lane", ...details }: BlockDetails = {}): void {
+  block(at: PartitionState, message: string, { blocker = "lane", failedRecord, ...details }: BlockDetails = {}): void {
+    if (failedRecord !== undefined) this.failedRecords.set(at, failedRecord)
+    else if (blocker === "lane") this.failedRecords.delete(at)
     const finding = makeFinding("partition-blocked", aboutTopic(at.topic), message, {
       ...details,
       partition: at.partition
@@ -417,6 +430,7 @@ export class FlowState {
   unblock(at: PartitionState, blocker: Blocker = "lane"): void {
     this.problems.report(BLOCKED_PARTITIONS, [], `${blocker} ${partitionNameOf(at)}`)
     if (blocker !== "fetch") this.#refused.delete(at)
+    if (blocker === "lane") this.failedRecords.delete(at)
   }
 
   /** Why the partition is blocked, if it is. */

@@ -1,4 +1,7 @@
-/** Remembers, for each transform of a flow, whether its calls succeed in this process. service/brokenTransforms.ts judges that. */
+/**
+ * Remembers, for each transform of a flow, whether its calls succeed in this process. service/brokenTransforms.ts judges that,
+ * and service/catchUp/leftOutRecords.ts does for each topic.
+ */
 import type { ProblemOwner } from "./problems.ts"
 
 export const BROKEN_TRANSFORMS: ProblemOwner = { name: "transforms", isTask: true }
@@ -20,7 +23,13 @@ export interface FailedCall {
 /** Fewer different records than this may just be malformed. */
 const FAILED_RECORDS = 3
 
+export type TopicResult = "worked" | "only failed"
+
 export class TransformCalls {
+  /** By source topic: the records that were dead-lettered or skipped because a transform failed on them. */
+  readonly leftOut = new Map<string, number>()
+  /** By transform, and then by the name that the topic has at that transform. */
+  readonly #results = new Map<string, Map<string, TopicResult>>()
   readonly #worked = new Set<string>()
   /** The first records on which each transform has failed since its last success. */
   readonly #failures = new Map<string, { readonly records: Set<string>; isTemporary: boolean }>()
@@ -33,6 +42,21 @@ export class TransformCalls {
     const known = this.#failures.getOrInsertComputed(name, () => ({ records: new Set(), isTemporary: true }))
     if (known.records.size < FAILED_RECORDS) known.records.add(failure.record)
     known.isTemporary = failure.isTemporary
+  }
+
+  /** A tombstone does not show that a transform can read a topic's values. */
+  addResult(name: string, { topic, value }: { topic: string; value: unknown }, hasFailed: boolean): void {
+    const results = this.#results.get(name) ?? this.#results.getOrInsert(name, new Map())
+    if (hasFailed) results.getOrInsert(topic, "only failed")
+    else if (value !== null) results.set(topic, "worked")
+  }
+
+  findResult(name: string, topic: string): TopicResult | undefined {
+    return this.#results.get(name)?.get(topic)
+  }
+
+  addLeftOut(topic: string, records: number): void {
+    this.leftOut.set(topic, (this.leftOut.get(topic) ?? 0) + records)
   }
 
   hasWorked(name: string): boolean {

@@ -170,11 +170,17 @@ export const limitConcurrency = (apply: ApplyStep, limit: number): ApplyStep => 
   }
 }
 
-export type OnTransformCall = (transform: string, seconds: number, failure: FailedCall | null) => void
+export type OnTransformCall = (
+  transform: string,
+  seconds: number,
+  failure: FailedCall | null,
+  record: MirrorRecord
+) => void
 
 export const measureCalls = ({ apply, name }: TransformStep, onCall: OnTransformCall): ApplyStep => (record) => {
   const startMs = performance.now()
-  const report = (failure: FailedCall | null): void => onCall(name, (performance.now() - startMs) / 1_000, failure)
+  const report = (failure: FailedCall | null): void =>
+    onCall(name, (performance.now() - startMs) / 1_000, failure, record)
   return watchCall(() => apply(record), () => report(null), (thrown) => {
     report({ record: `${record.topic} ${record.partition} ${record.offset}`, isTemporary: isRetriable(thrown) })
     return thrown

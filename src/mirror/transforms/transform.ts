@@ -62,7 +62,7 @@ export type OnEnvelope = <R extends Envelope>(record: R) => R | null
  */
 export type InPlace = (bytes: Buffer, keyAt: number, end: number) => boolean
 
-/** The result for one record. The flow decides whether a failure releases the record, dead-letters it or stops the flow. */
+/** The result for one record. The flow decides whether a failure releases the record, dead-letters it or blocks its partition. */
 export type TransformOutcome =
   | { readonly kind: "keep"; readonly record: MirrorRecord }
   | { readonly kind: "drop" }

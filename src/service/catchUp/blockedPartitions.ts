@@ -1,12 +1,12 @@
 /**
  * Decides when `--until-caught-up` abandons a blocked partition. A normal run waits indefinitely for a missing target
- * topic, a rejected record, a replay or a source topic that has disappeared, but a job must end.
+ * topic, a rejected or failed record, a replay or a source topic that has disappeared, but a job must end.
  */
 import { Effect } from "effect"
 import type { WireError } from "../../kafka/wire/errors.ts"
 import { partitionName, topicIn } from "../../kafka/wire/partitionName.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
-import type { FlowState } from "../../flow/status/flowState.ts"
+import type { FlowState, PartitionState } from "../../flow/status/flowState.ts"
 import { TRUNCATIONS } from "../../integrity/truncation/reports.ts"
 import { ABANDON_AFTER_MS } from "../../flow/patience.ts"
 import { describeFinding, type Finding, nameSubject } from "../../flow/findings/finding.ts"
@@ -26,12 +26,16 @@ interface Refusal {
 /** Passed to `#isStalled` for a partition that is not being mirrored. No real record count equals it. */
 const NO_COUNT = -1
 
+/** No retry ends a transform's failure, so the job waits only for the partition's other records. */
+const FAILED_RECORD_MS = 2_000
+
 export class BlockedPartitions {
   readonly #state: FlowState
   #leftOut: (topic: string) => string | null
   readonly #whyStopped: (topic: string) => string | null
   #whyStuck: (name: string) => string | null = () => null
   #describeGap: (name: string) => string | null = () => null
+  #isLaneHeldUp = false
   /** Keyed by source partition, then by target topic: a transform may route one partition to several. */
   readonly #refusals = new Map<string, Map<string, Refusal>>()
   /** Each partition's count of mirrored records, and the time when it last changed. */
@@ -66,6 +70,17 @@ export class BlockedPartitions {
     this.#describeGap = describeGap
   }
 
+  /** In implicit mode, a lane cannot poll while it has a blocked record, so its other partitions wait too. */
+  expectHeldUpLanes(): void {
+    this.#isLaneHeldUp = true
+  }
+
+  #findHoldUp(at: PartitionState, name: string, atMs: number): string | null {
+    if (!this.#isLaneHeldUp || !this.#isStalled(at.mirrored, name, atMs)) return null
+    if (!this.#state.blocks.some((one) => this.#state.isRejection(one))) return null
+    return `${name} is not mirrored to its end: with share.acknowledgement.mode: implicit, a blocked partition holds up the others`
+  }
+
   #recordRefusal(name: string, topic: string, reason: string, atMs: number): void {
     const known = this.#refusals.get(name) ?? new Map<string, Refusal>()
     this.#refusals.set(name, known.set(topic, { reason, sinceMs: known.get(topic)?.sinceMs ?? atMs }))
@@ -82,10 +97,10 @@ export class BlockedPartitions {
       })
   }
 
-  /** Whether the partition's count of mirrored records has not changed for 30 seconds. The caller must poll this. */
-  #isStalled(mirrored: number, name: string, atMs: number): boolean {
+  /** Whether the partition's count of mirrored records has not changed for `forMs`. The caller must poll this. */
+  #isStalled(mirrored: number, name: string, atMs: number, forMs = ABANDON_AFTER_MS): boolean {
     const known = this.#lastProgress.get(name)
-    if (known?.mirrored === mirrored) return atMs - known.sinceMs >= ABANDON_AFTER_MS
+    if (known?.mirrored === mirrored) return atMs - known.sinceMs >= forMs
     this.#lastProgress.set(name, { mirrored, sinceMs: atMs })
     return false
   }
@@ -103,7 +118,7 @@ export class BlockedPartitions {
    * Returns why the partition is abandoned, or null to keep waiting. It is abandoned after 30 seconds in which its topic
    * was not mirrored, its target topic was missing, its truncated log waited for the operator, or the target rejected a record
    * and accepted no other. A paused or promoted one is abandoned at once, as is one that has a source gap, or that the share
-   * group cannot deliver.
+   * group cannot deliver. One that a transform's failure blocks is abandoned once it mirrors no other record.
    */
   abandonReason(name: string, atMs: number): string | null {
     const gap = this.#describeGap(name)
@@ -118,9 +133,12 @@ export class BlockedPartitions {
     if (truncation !== undefined) return this.#isStalled(NO_COUNT, name, atMs) ? describeFinding(truncation) : null
     if (this.#lastProgress.get(name)?.mirrored === NO_COUNT) this.#lastProgress.delete(name)
     const at = this.#state.partitions.get(name)
-    const block = at && this.#state.findBlock(at)
-    if (at === undefined || block === undefined) return null
-    if (this.#state.isNonRetriable(at) && this.#isStalled(at.mirrored, name, atMs)) {
+    if (at === undefined) return null
+    const block = this.#state.findBlock(at)
+    if (block === undefined) return this.#findHoldUp(at, name, atMs)
+    const hasFailed = this.#state.failedRecords.has(at)
+    const forMs = hasFailed ? FAILED_RECORD_MS : ABANDON_AFTER_MS
+    if ((hasFailed || this.#state.isNonRetriable(at)) && this.#isStalled(at.mirrored, name, atMs, forMs)) {
       return `${name} is not mirrored to its end: ${describeFinding(block)}`
     }
     for (const [topic, { reason, sinceMs }] of this.#refusals.get(name) ?? []) {

@@ -1,4 +1,4 @@
-/** An operator follows what the command prints about a failing module, on a service whose other flow keeps running. */
+/** An operator follows what the command prints about a failing module, on a service that has no other flow. */
 import { execFile } from "node:child_process"
 import { rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
@@ -32,13 +32,13 @@ const toFlow = (topic: string, more: Config = {}) => (
   }
 )
 
-/** The first flow has the module, and ten records. */
+/** The flow has the module, and ten records. */
 const start = async (file: string, code: string, settings: Config = {}) => {
-  const [topic, other, path] = [unique("sales"), unique("prices"), join(folder, file)]
+  const [topic, path] = [unique("sales"), join(folder, file)]
   writeFileSync(path, code)
-  for (const name of [topic, other]) await createTopic(source, name, { partitions: 1 })
+  await createTopic(source, topic, { partitions: 1 })
   const module = { transforms: "own", "transforms.own.type": "module", "transforms.own.path": path }
-  const flows = [toFlow(topic, { ...module, ...settings }), toFlow(other)]
+  const flows = [toFlow(topic, { ...module, ...settings })]
   const service = await startOnceover({ config: { ...mirrorConfig(source, target, {}), flows } })
   processes.push(service)
   await service.untilRunning(120_000)
@@ -62,16 +62,18 @@ const failAt = (...offsets: ReadonlyArray<number>) =>
   `export const transform = (record) => ${JSON.stringify(offsets)}.includes(record.offset) ? JSON.parse("{") : record`
 
 describe.concurrent("a module that fails", () => {
-  it("on two records stops its flow, which continues after the printed skip, and after a reload", async () => {
+  it("on two records blocks its partition, which continues after the printed skip, and after a reload", async () => {
     const { path, service, topic, untilCopies, untilReadiness } = await start("strict.mjs", failAt(3, 7))
-    const isStoppedAt = (offset: number) => ({ reason, state }) =>
-      state === "failed" && reason.includes(`offset ${offset}:`)
-    const { summary } = await untilStatus(service, isStoppedAt(3))
+    const isBlockedAt = (offset: number) => ({ reason, state }) =>
+      state === "blocked" && reason.includes(`offset ${offset}:`)
+    const { summary } = await untilStatus(service, isBlockedAt(3))
+    await untilCopies(3)
+    await untilReadiness(503)
     const [, ...words] = summary.nextSteps.find(({ kind }) => kind === "command").text.split(" ")
     const { stdout } = await promisify(execFile)(join(projectRoot, "bin/onceover"), words)
     assert.include(stdout, `skipped offset 3 of ${topic}-0`)
 
-    await untilStatus(service, isStoppedAt(7))
+    await untilStatus(service, isBlockedAt(7))
     writeFileSync(path, failAt())
     await service.kill("SIGHUP")
     await untilCopies(9)

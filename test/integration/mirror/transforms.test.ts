@@ -1,4 +1,4 @@
-/** Transforms in a running mirror: what arrives, what goes to the dead-letter topic, what stops the flow. */
+/** Transforms in a running mirror: what arrives, what goes to the dead-letter topic, what blocks a partition. */
 import { randomBytes } from "node:crypto"
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
@@ -119,9 +119,10 @@ for (const mode of ["share", "consumer"] as const) {
       assert.strictEqual(verified.code, 0, verified.output)
     })
 
-    it("errors.tolerance=none: the flow exits with 1 and names the transform, the offset and the error", async () => {
+    it("errors.tolerance=none: a job exits with 1 and names the transform, the offset and the error", async () => {
       const topic = await twenty()
-      const { code, output, said } = await endOfRun(mirrorConfig(source, target, flow(topic, {})))
+      const config = mirrorConfig(source, target, flow(topic, {}))
+      const { code, output, said } = await endOfRun(config, ["run", "--until-caught-up"])
       assert.strictEqual(code, 1, output)
       assert.strictEqual(said.length, 1, output)
       assert.match(
@@ -131,6 +132,7 @@ for (const mode of ["share", "consumer"] as const) {
         )
       )
       assert.notInclude(output, "no seventh record, please")
+      assert.lengthOf(await readTopics(target, [`east.${topic}`]), 6)
     })
 
     it("errors.tolerance=all: the flow skips, logs and counts the failed records, and mirrors the rest", async () => {

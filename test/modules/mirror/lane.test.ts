@@ -218,24 +218,19 @@ describe("poll, convert, deliver, acknowledge (KIP-1302)", () => {
       ])
     }))
 
-  it.effect("stops the flow under errors.tolerance none, and acknowledges nothing of that transaction", () =>
+  it.effect("blocks the partition under errors.tolerance none, and neither acknowledges nor releases the record", () =>
     Effect.gen(function*() {
-      const world = makeWorld({ deliveries: [[three()]], transforms: [throwing(1, { retriable: false })] })
-      const exit = yield* run(world)
-      assert.isTrue(
-        Exit.isFailure(exit) &&
-          /transform "strict" failed on orders-0 offset 1: cannot/.test(
-            String(exit.cause.reasons.map((r) => "error" in r ? r.error : ""))
-          )
-      )
-      assert.deepStrictEqual(world.log, ["start", "abort"])
+      const world = makeWorld({ deliveries: [[three()]], transforms: [throwing(1, { retriable: false, times: 1 })] })
+      assert.isTrue(Exit.isSuccess(yield* run(world)))
+      assert.match(world.stalls[0] ?? "", /transform "strict" failed on orders-0 offset 1: cannot/)
+      assert.deepStrictEqual(world.log, ["start", "write v0 v2", "commit", "settle 0:accept 2:accept"])
     }))
 })
 
 describe("when the target rejects records", () => {
-  it.effect("a record that the dead-letter topic also rejects is reported as rejected", () =>
+  it.effect("a record that the dead-letter topic also rejects or denies is reported as rejected", () =>
     Effect.gen(function*() {
-      for (const [why, expected] of [["records", true], ["partition", false]] as const) {
+      for (const why of ["records", "partition"] as const) {
         const world = makeWorld({
           deliveries: [[one(1)]],
           refuses: (_, topic) => topic === "t" ? "records" : why,
@@ -244,7 +239,7 @@ describe("when the target rejects records", () => {
         })
         yield* run(world)
         assert.match(world.stalls[0] ?? "", /could not be written to the dead-letter topic dlq:TASK_PUT/)
-        assert.strictEqual(world.refusals > 0, expected, why)
+        assert.isAbove(world.refusals, 0, why)
       }
     }))
 

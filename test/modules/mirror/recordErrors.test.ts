@@ -4,7 +4,6 @@ import * as Code from "../../../src/kafka/wire/protocol/errorCodes.ts"
 import type { CopyFailure, DeadLetter, Output } from "../../../src/mirror/copy/copyUnit.ts"
 import { type LaneOptions, makeContext } from "../../../src/mirror/laneContext.ts"
 import { divertFailures, handleRejection } from "../../../src/mirror/recordErrors.ts"
-import { RetriesExhausted } from "../../../src/mirror/transforms/retries.ts"
 import { PartitionBlocked, RecordRefused } from "../../../src/txn/producer/produceErrors.ts"
 import { assertFields } from "../../kit/assertFields.ts"
 import { UNSENT } from "../../kit/scriptedCluster.ts"
@@ -34,8 +33,6 @@ const rejectRecords = (code: number, indexes: ReadonlyArray<number> = []) => {
 }
 const rejectPartition = (code: number) => new PartitionBlocked({ ...AT, code, detail: null, written: "no" })
 
-const STOPS = { stops: true }
-const orStops = Effect.orElseSucceed(() => STOPS)
 const waitFor = (cause: string) => ({ reason: expect.stringContaining(cause) })
 
 describe("a rejected batch of offsets 5 to 7", () => {
@@ -85,6 +82,7 @@ describe("a rejected batch of offsets 5 to 7", () => {
 
 describe("rejected dead-letter records", () => {
   const DENIED = rejectPartition(Code.TOPIC_AUTHORIZATION_FAILED)
+  const BLOCKS = { ...waitFor("mask"), remedies: [{ text: expect.stringContaining("Let the mirror write to t") }] }
   const WAITS = { ...waitFor("mask"), quietMs: 50 }
 
   it.effect.each([
@@ -99,22 +97,22 @@ describe("rejected dead-letter records", () => {
       error: rejectRecords(INVALID_RECORD),
       result: { remedies: [{ text: expect.stringContaining("errors.deadletterqueue.content") }] }
     },
-    { do: "of a transform stop the flow if denied", more: 2, error: DENIED, result: STOPS },
-    { do: "of the target wait if denied", stage: "TASK_PUT", error: DENIED, result: WAITS },
+    { do: "of a transform block if denied", more: 2, error: DENIED, result: BLOCKS },
+    { do: "of the target block if denied", stage: "TASK_PUT", error: DENIED, result: BLOCKS },
     { do: "wait for a missing topic", error: rejectPartition(Code.UNKNOWN_TOPIC_ID), result: WAITS },
     { do: "wait for replicas", error: rejectPartition(Code.NOT_ENOUGH_REPLICAS), result: WAITS }
   ])("$do", ({ error, more = 0, result, stage = "TRANSFORMATION" }) =>
     Effect.gen(function*() {
       const letter = { record: FAILURE.original, error: FAILURE.error, executor: "mask", stage } as DeadLetter
       const output: Output = { ...OUTPUT, letters: [letter, ...Array.from({ length: more }, () => letter)] }
-      assertFields(yield* orStops(handleRejection(yield* makeLane(), DELIVERY, output, error)), result)
+      assertFields(yield* handleRejection(yield* makeLane(), DELIVERY, output, error), result)
     }))
 })
 
 describe("101 records that a transform has failed on", () => {
   const shareLimits = { listLimitedTargets: () => [], limitsDeadLetters: () => true, isTransactional: true }
 
-  it.effect.each<{ do: string; options: Partial<LaneOptions<never>>; error?: Error; result: object }>([
+  it.effect.each<{ do: string; options: Partial<LaneOptions<never>>; result: object }>([
     { do: "share a dead-letter batch", options: {}, result: [{ recordCount: 101 }] },
     {
       do: "take two batches for a share group",
@@ -131,17 +129,10 @@ describe("101 records that a transform has failed on", () => {
       options: { ensureOutput: () => Effect.fail(UNSENT) },
       result: waitFor(UNSENT.message)
     },
-    { do: "stop a flow without a dead-letter topic", options: { deadLetter: null }, result: STOPS },
-    { do: "are skipped if errors are tolerated", options: { deadLetter: null, errorsTolerance: "all" }, result: [] },
-    {
-      do: "are never skipped after an outage",
-      options: { deadLetter: null, errorsTolerance: "all" },
-      error: new RetriesExhausted(FAILURE.error, 1),
-      result: STOPS
-    }
-  ])("$do", ({ error = FAILURE.error, options, result }) =>
+    { do: "are skipped if errors are tolerated", options: { deadLetter: null, errorsTolerance: "all" }, result: [] }
+  ])("$do", ({ options, result }) =>
     Effect.gen(function*() {
-      const failures = Array.from({ length: 101 }, () => ({ ...FAILURE, error }))
-      assertFields(yield* orStops(divertFailures(yield* makeLane(options), DELIVERY, failures)), result)
+      const failures = Array.from({ length: 101 }, () => FAILURE)
+      assertFields(yield* divertFailures(yield* makeLane(options), DELIVERY, failures), result)
     }))
 })

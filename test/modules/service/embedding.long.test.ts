@@ -1,4 +1,4 @@
-/** What a program that embeds a flow, and has no file, gets when the flow stops. */
+/** What a program that embeds a flow, and has no file, gets when the flow stops or a record blocks it. */
 import { itVirtual } from "../../kit/virtualTime.ts"
 import { assert, describe, it } from "@effect/vitest"
 import { Data, Effect, Logger, Schema } from "effect"
@@ -9,6 +9,7 @@ import { describeFinding, NEXT_STEP } from "../../../src/flow/findings/finding.t
 import * as library from "../../../src/index.ts"
 import { prometheusText } from "../../../src/metrics/text.ts"
 import { minimal, type Plain } from "../../kit/configFile.ts"
+import { waitUntil } from "../../kit/until.ts"
 import { writeModule } from "../mirror/transforms/world.ts"
 import { startCluster } from "../commands/recoveryWorld.ts"
 
@@ -63,7 +64,7 @@ describe("a ServiceError", () => {
   )("has %s of the program's transform, and the record's position", ([, own, fail]) =>
     Effect.gen(function*() {
       const { config } = yield* makeProgram({ "transforms.lookup.max.retries": 1 })
-      const { failures } = yield* library.runService(config).pipe(quietly, failingWith(fail), Effect.flip)
+      const { failures } = yield* catchUp(config).pipe(failingWith(fail), Effect.flip)
       assert.deepStrictEqual(failures, [{ flow: "orders", cause: own, topic: "orders", partition: 0, offset: 1 }])
       assert.strictEqual(failures[0]?.cause, own)
     }))
@@ -71,9 +72,7 @@ describe("a ServiceError", () => {
   itVirtual("has a failure for each flow, and shows none of them in a log or in JSON", () =>
     Effect.gen(function*() {
       const { config } = yield* makeProgram({ "group.protocol": "share" }, ["orders", "payments"])
-      const error = yield* library.Mirror.use(({ ended }) => ended).pipe(
-        Effect.provide(library.Mirror.layer(config)),
-        quietly,
+      const error = yield* catchUp(config).pipe(
         failingWith(() => Effect.fail(new UnknownCustomer({ id: "private" }))),
         Effect.flip
       )
@@ -113,6 +112,21 @@ describe("a ServiceError", () => {
   })
 })
 
+itVirtual("a running program finds a failed record in its status, and skips it", () =>
+  Effect.gen(function*() {
+    const { config, west } = yield* makeProgram()
+    yield* Effect.gen(function*() {
+      const { ended, status } = yield* library.Mirror
+      const isBlocked = Effect.map(status, ({ flows }) => flows[0]?.state === "blocked")
+      yield* Effect.raceFirst(ended, Effect.repeat(Effect.delay(isBlocked, 1_000), { until: (is) => is }))
+      assert.strictEqual(west.read("east.orders"), "a")
+      const step = (yield* status).flows[0]?.summary.nextSteps.find(({ kind }) => kind === "command")
+      const [, words = ""] = /^executeCommand\(config, (\[.*\])\)$/.exec(step?.text ?? "") ?? []
+      yield* library.executeCommand(config, JSON.parse(words))
+      yield* waitUntil(() => west.read("east.orders") === "ac", { what: () => "the record after the skipped one" })
+    }).pipe(Effect.provide(library.Mirror.layer(config)))
+  }).pipe(quietly, failingWith(() => Effect.fail("no"))))
+
 itVirtual("a program with a file runs a remedy's command as a report has it", () =>
   Effect.gen(function*() {
     const { config: withoutFile } = yield* makeProgram()
@@ -125,7 +139,7 @@ itVirtual("a program with a file runs a remedy's command as a report has it", ()
 
 describe("a program without a file", () => {
   itVirtual(
-    "follows the remedy of a stopped flow as it is printed, and then reads the flow's counters",
+    "follows the remedy of a blocked partition as it is printed, and then reads the flow's counters",
     () =>
       Effect.gen(function*() {
         const { config } = yield* makeProgram()
@@ -137,7 +151,8 @@ describe("a program without a file", () => {
         assert.include(skipped.report, "skipped offset 1 of orders-0")
         yield* catchUp(config)
         const metrics = yield* prometheusText
-        assert.match(metrics, /^onceover_records_mirrored_total{.*} 2$/m)
+        // The first run has mirrored the record before the failed one.
+        assert.match(metrics, /^onceover_records_mirrored_total{.*} 1$/m)
         assert.match(metrics, /^onceover_flow_running{flow="orders"} 0$/m)
         assert.notInclude(metrics, "onceover_lag_records")
         // The command `verify` needs the program's transform.

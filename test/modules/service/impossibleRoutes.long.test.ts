@@ -32,7 +32,7 @@ itVirtual.each(["docker/api", "docker_api"])(
   (topic) =>
     Effect.gen(function*() {
       const { process, untilOthersArrive, world } = yield* routeOne(topic)
-      yield* world.until("the failure", () => process.flow().state === "failed")
+      yield* world.until("the block", () => process.flow().state === "blocked")
       assert.include(process.flow().reason, "sales-0 offset 20")
       yield* world.runPrinted(process.flow())
       yield* untilOthersArrive

@@ -374,7 +374,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "At least {{ $value }} partitions of flow {{ $labels.flow }} are blocked."
-          description: The target rejects a record, or the source denies or hides a topic. onceover status names the partitions or topics, and prints the remedy.
+          description: The target rejects a record, a transform fails on one, or the source denies or hides a topic. onceover status names the partitions or topics, and prints the remedy.
           runbook: docs/guides/troubleshooting.md#symptoms
 
       # A counter that is there for the first time with more than 0 has no increase yet.

@@ -39,14 +39,14 @@ export const RECORDS: Causes = {
     repairedOn: /Raise max\.message\.bytes/
   },
   "record-not-json": {
-    code: "flow-failed",
-    scene: { transforms: ["mask"], hasOtherFlow: true },
+    code: "partition-blocked",
+    scene: { transforms: ["mask"] },
     begin: (site) => writePoison(site, "not JSON"),
     takes: SKIP
   },
   "record-misrouted": {
-    code: "flow-failed",
-    scene: { transforms: [], hasOtherFlow: true, settings: ENRICH },
+    code: "partition-blocked",
+    scene: { transforms: [], settings: ENRICH },
     begin: (site) => writePoison(site, "routed", MISROUTED_KEY),
     takes: SKIP
   },
@@ -60,8 +60,8 @@ export const RECORDS: Causes = {
     repairedOn: /[Rr]estore/
   },
   "broken-transform": {
-    code: "flow-failed",
-    scene: { transforms: [], hasOtherFlow: true, settings: ENRICH },
+    code: "partition-blocked",
+    scene: { transforms: [], settings: ENRICH },
     begin: rollOutBrokenRelease,
     repairedOn: /[Cc]orrect the transform/
   },

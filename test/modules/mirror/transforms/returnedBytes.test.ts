@@ -5,14 +5,19 @@ import type { ProvidedTransform, TransformRecord } from "../../../../src/index.t
 import { itVirtual } from "../../../kit/virtualTime.ts"
 import { makeOrdersWorld, mirror, numbers, PROVIDED, readValues, withLookup } from "./world.ts"
 
-itVirtual("a value that is undefined stops the flow, and is not written as a tombstone", () =>
-  Effect.gen(function*() {
-    const world = yield* makeOrdersWorld(PROVIDED)
-    world.append("orders", 0, `{"id":1}`)
-    yield* mirror(world).pipe(withLookup(({ value }) => ({ value: JSON.stringify(JSON.parse(String(value)).payload) })))
-    assert.match(world.lines.at(-1)!, /^failed: .*offset 0: returned undefined as the value/s)
-    assert.isEmpty(readValues(world))
-  }))
+itVirtual(
+  "a value that is undefined blocks its partition, and is not written as a tombstone",
+  () =>
+    Effect.gen(function*() {
+      const world = yield* makeOrdersWorld(PROVIDED)
+      world.append("orders", 0, `{"id":1}`)
+      yield* mirror(world).pipe(
+        withLookup(({ value }) => ({ value: JSON.stringify(JSON.parse(String(value)).payload) }))
+      )
+      assert.match(world.lines.at(-1)!, /^failed: .*offset 0: returned undefined as the value/s)
+      assert.isEmpty(readValues(world))
+    })
+)
 
 /** Returns the first record's own buffer for every record. */
 const makeReuser = () => {

@@ -26,8 +26,8 @@ class NoCustomer extends Data.TaggedError("NoCustomer")<{ readonly id: number }>
 describe.concurrent("the message of a module's error", () => {
   for (
     const [outcome, code, flow, shown] of [
-      ["stops the flow", PARSING, {}, /offset 0: SyntaxError at own.mjs:2/],
-      ["stops the flow, with content: record", PARSING, QUOTING, /offset 0: SyntaxError at own.mjs:2/],
+      ["blocks its partition", PARSING, {}, /offset 0: SyntaxError at own.mjs:2/],
+      ["blocks its partition, with content: record", PARSING, QUOTING, /offset 0: SyntaxError at own.mjs:2/],
       [
         "is retried, with content: record",
         UNAVAILABLE,
@@ -44,10 +44,7 @@ describe.concurrent("the message of a module's error", () => {
         Effect.gen(function*() {
           const world = yield* makeOrdersWorld({ ...yield* writeModule(code), ...flow, topics: ["orders"] })
           world.append("orders", 0, CARD)
-          // A second flow keeps the service up.
-          world.east.createTopic("other")
-          const other = { name: "other", source: "east", target: "west", topics: ["other"], "replication.factor": 1 }
-          const service = yield* serveFlow(world, {}, [other])
+          const service = yield* serveFlow(world)
           yield* service.awaitBody("/status", shown)
           assert.notInclude(yield* service.readRoutes, CARD)
           assert.strictEqual(service.lines.join().includes(CARD), flow === QUOTING, service.lines.join("\n"))
