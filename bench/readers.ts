@@ -4,7 +4,7 @@
  */
 import { Effect } from "effect"
 import { parseArgs } from "node:util"
-import { readTransforms } from "../src/config/transforms.ts"
+import { resolveConfig } from "../src/config/load.ts"
 import { splitBatches } from "../src/kafka/wire/batch/recordBatch.ts"
 import { encodeBatch } from "../src/kafka/wire/batch/records.ts"
 import { copyDelivery } from "../src/mirror/copy/copy.ts"
@@ -50,11 +50,9 @@ const makeDelivery = ({ source: { format, schemaId = 0 } = {} }: Row): Delivery 
 
 /** Returns a function that copies the row's records once, and returns the microseconds for each. */
 const prepare = Effect.fnUntraced(function*(row: Row) {
-  const raw = row.settings ?? {}
-  const report = (key: string, what: string) => {
-    throw new Error(`${key} ${what}`)
-  }
-  const specs = readTransforms({ raw, report, pathOf: String, textOf: (key) => raw[key]?.toString() ?? null }, ".")
+  const clusters = { east: { "bootstrap.servers": "east:9092" }, west: { "bootstrap.servers": "west:9092" } }
+  const { flows } = yield* resolveConfig({ clusters, flows: [{ source: "east", target: "west", ...row.settings }] })
+  const specs = flows.flatMap(({ transforms }) => transforms)
   const format = row.source?.format
   const schema = format === undefined ? null : parseSchema({ ...SCHEMAS[format], references: [] })
   const chain = (yield* openLaneChains(specs, { schemas: { find: () => schema, isForKeys: () => false } }))()

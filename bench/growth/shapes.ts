@@ -55,6 +55,7 @@ const HASH = { "replace.with": "hash", "hash.secret": "sixteen-or-more-character
 const masking = (params: Readonly<Record<string, string>>, json: string) => {
   const record = {
     topic: "t",
+    sourceTopic: "orders",
     partition: 0,
     offset: 0,
     timestamp: 0n,

@@ -21,7 +21,8 @@ import { REGISTRY_SETTINGS } from "../../src/config/registrySettings.ts"
 import { schemaSettings } from "../../src/config/schemaSettings.ts"
 import type { SettingInfo, Settings } from "../../src/config/setting.ts"
 import { httpSettings, logSettings, topSettings } from "../../src/config/topSettings.ts"
-import { PREDICATE_TYPES, TRANSFORM_TYPES, type TypeTable } from "../../src/config/transforms.ts"
+import type { TypeTable } from "../../src/config/transformParams.ts"
+import { PREDICATE_TYPES, TRANSFORM_TYPES } from "../../src/config/transforms.ts"
 import { MATCH_LIMIT_MS } from "../../src/util/boundedRegex.ts"
 
 const MAX_LINE = 120

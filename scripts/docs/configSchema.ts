@@ -5,9 +5,11 @@
 import { ALIAS } from "../../src/config/file.ts"
 import { MAX_FLOWS } from "../../src/config/limits.ts"
 import { flowSettings } from "../../src/config/flowSettings.ts"
+import { ENTRY_PARAMS } from "../../src/config/masks.ts"
 import { flag, patterns, type SettingInfo, type Settings } from "../../src/config/setting.ts"
 import { httpSettings, logSettings, topSettings } from "../../src/config/topSettings.ts"
-import { PREDICATE_TYPES, TRANSFORM_TYPES, USER_PARAM, type TypeTable } from "../../src/config/transforms.ts"
+import type { TypeTable } from "../../src/config/transformParams.ts"
+import { PREDICATE_TYPES, TRANSFORM_TYPES, USER_PARAM } from "../../src/config/transforms.ts"
 import { CLIENT_TEXT, defineClientSettings, describeCluster, describeOverrides } from "./clientSchema.ts"
 import { escapePattern, type JsonSchema, refer, REFERENCE, toPattern, toValueSchema } from "./valueSchema.ts"
 
@@ -48,12 +50,36 @@ const describeType = (table: TypeTable): JsonSchema => {
 const toKeyPattern = (kind: string, key: string): string =>
   key === USER_PARAM ? `^${kind}\\..+\\.params\\..+$` : `^${kind}\\.(?!.+\\.params\\.).+\\.${escapePattern(key)}$`
 
+const describeText = (allowed: string): JsonSchema => ({
+  description: `Allowed: ${allowed}.`,
+  anyOf: [refer("clientText")]
+})
+
+const describeMaskTable = (allowed: string): JsonSchema => {
+  const properties = Object.entries(ENTRY_PARAMS).map(([name, info]) => [name, describeText(info.allowed)])
+  const entry = {
+    type: "object",
+    properties: Object.fromEntries(properties),
+    required: ["key"],
+    additionalProperties: false
+  }
+  return {
+    description: `Allowed: ${allowed}.`,
+    type: "object",
+    minProperties: 1,
+    additionalProperties: { anyOf: [{ enum: ["public"] }, entry, refer("reference")] }
+  }
+}
+
 /** The keys `KIND.NAME.PARAMETER`, as patterns. */
 const describeBlocks = (kind: string, table: TypeTable, common: JsonSchema = {}): JsonSchema => {
   const byName = Map.groupBy(Object.values(table).flatMap((type) => Object.entries(type)), ([name]) => name)
   const parameters = [...byName].map(([name, uses]) => {
     const allowed = [...new Set(uses.map(([, info]) => info.allowed))].join(". Or: ")
-    return [name, { description: `Allowed: ${allowed}.`, anyOf: [refer("clientText")] }] as const
+    return [
+      name,
+      uses.some(([, info]) => info.isMap === true) ? describeMaskTable(allowed) : describeText(allowed)
+    ] as const
   })
   const keys = { type: describeType(table), ...common, ...Object.fromEntries(parameters) }
   return Object.fromEntries(

@@ -2,7 +2,7 @@
 import { Effect } from "effect"
 import { inStep, openStepDetail } from "../commands/progress.ts"
 import { ABSENT_ALLOWED, findConflict, type VerifyOptions } from "../commands/verify/options.ts"
-import { isDottedPath } from "../config/transforms.ts"
+import { isDottedPath } from "../config/transformParams.ts"
 import {
   type Difference,
   type VerifiedFlow,

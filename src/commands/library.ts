@@ -28,7 +28,7 @@ import { selectFlows } from "./selection.ts"
 import { promoteService } from "./promote/promote.ts"
 import type { PromoteReport, PromoteRequest } from "./promote/report.ts"
 import { ABSENT_ALLOWED, findConflict, type VerifyOptions } from "./verify/options.ts"
-import { isDottedPath } from "../config/transforms.ts"
+import { isDottedPath } from "../config/transformParams.ts"
 import type { VerifyReport } from "./verify/report.ts"
 import { failFlow, verifyService } from "./verify/verify.ts"
 

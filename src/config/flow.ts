@@ -12,7 +12,8 @@ import { resolveFailoverEnabled } from "./purpose.ts"
 import { httpSettings, logSettings, topSettings } from "./topSettings.ts"
 import { resolveSchemaSettings } from "./schemaSettings.ts"
 import { normalizeOffsetReset } from "./setting.ts"
-import { type FlowKeys, mayMask, readTransforms } from "./transforms.ts"
+import type { FlowKeys } from "./transformParams.ts"
+import { mayMask, readTransforms } from "./transforms.ts"
 import { isTreeMap, type Path, renderPath, type SourceTree, type Tree, type TreeMap } from "./tree.ts"
 import type { ClientSettingValues, ResolvedFlow, TransformSpec } from "./types.ts"
 import { unsupportedMessage } from "./unsupported.ts"
@@ -108,6 +109,7 @@ export interface ReadFlow {
 type Values = DecodedSettings<typeof flowSettings>
 const OVERRIDE = /^(consumer|producer|admin)\.override\.(.+)$/
 const BLOCKS = /^(transforms|predicates)(\..+)?$/
+const MASK_TABLE = /^transforms\..+\.topics$/
 const PROTOCOL_OVERRIDE = "consumer.override.group.protocol"
 
 const findCorrectSection = (key: string): string | null => {
@@ -122,7 +124,7 @@ const findCorrectSection = (key: string): string | null => {
 /** Checks a key that is not in `flowSettings`. Returns null if it is read elsewhere. */
 const checkUnknownKey = (at: Path) => (key: string, value: Tree): ConfigProblem | null => {
   const path = renderPath([...at, key])
-  if (OVERRIDE.test(key) || (BLOCKS.test(key) && !isTreeMap(value))) return null
+  if (OVERRIDE.test(key) || (BLOCKS.test(key) && (!isTreeMap(value) || MASK_TABLE.test(key)))) return null
   const message = unsupportedMessage(key) ?? findCorrectSection(key)
   if (message !== null) return problem(path, message)
   const override = /^(consumer|producer|admin)(\.override)?$/.exec(key)
@@ -150,6 +152,7 @@ const flowKeys = (raw: TreeMap, at: Path, source: SourceTree, problems: Array<Co
     raw,
     pathOf,
     report: (key, what, hints) => void problems.push(problem(pathOf(key), what, hints)),
+    within: (path, inner) => flowKeys(inner, [...at, path], source, problems),
     textOf: (key) => {
       const value = raw[key]
       if (value === undefined || value === null) return null

@@ -10,7 +10,10 @@ import { isPlacedByKey } from "./partitioning.ts"
 import { compilePatterns } from "./pattern.ts"
 import { describeValue, formatValue, listAllowed, type ConfigProblem, problem } from "./problems.ts"
 import { REGISTRY_URL } from "./registrySettings.ts"
-import { type FlowKeys, isRouter, isUserCode, listPathWarnings, masksKey } from "./transforms.ts"
+import { checkMaskedKeys, listPathWarnings } from "./masks.ts"
+import { listMaskParams } from "./maskTable.ts"
+import type { FlowKeys } from "./transformParams.ts"
+import { isMask, isRouter, isUserCode } from "./transforms.ts"
 import type { ClientSettingValues, ResolvedFlow, TransformSpec } from "./types.ts"
 import { findDefinition } from "../catalog/catalog.ts"
 import { ACCEPTED_SUBJECTS, splitEntry, whyNotAcceptable } from "./acceptedFindings.ts"
@@ -237,23 +240,10 @@ const checkDeadLetters = ({ partial, keys: { raw, report }, transforms }: FlowFa
     const what = "is never used: the flow has no transforms that could fail, and on.record.refused is not deadletter"
     report(DEAD_LETTER, what)
   }
-  const keeping = transforms.find(({ params, type }) => type === "Mask" || params.has("keep"))
+  const keeping = transforms.flatMap(listMaskParams).find(({ params }) => params.has("key") || params.has("keep"))
   if (keeping !== undefined && raw[DEAD_LETTER] !== undefined && partial[DEAD_LETTER_CONTENT] === "record") {
-    const why = `so the dead-letter topic would get the fields that transforms.${keeping.name}.keep holds back`
+    const why = `so the dead-letter topic would get the fields that ${keeping.path}.keep holds back`
     report(DEAD_LETTER_CONTENT, `${describeValue(raw[DEAD_LETTER_CONTENT])}, ${why}`, { allowed: "position" })
-  }
-}
-
-/** In its source partition, a masked key would not be where a producer puts it, so joins and later writes would miss it. */
-const checkMaskedKeys = ({ keys: { raw, report }, transforms }: FlowFacts): void => {
-  if (raw["partitioning"] !== undefined) return
-  for (const { name, params } of transforms.filter((spec) => masksKey(spec) && spec.params.has("key"))) {
-    const remedy =
-      "set partitioning: key to place each record by its new key, or partitioning: source to keep its partition"
-    report(
-      `transforms.${name}.key`,
-      `is "${params.get("key")}", which changes the keys, but partitioning is not set; ${remedy}`
-    )
   }
 }
 
@@ -321,7 +311,7 @@ const warningsOf = ({ partial, keys, protocol, transforms }: FlowFacts): Readonl
     ...only("group.membership", "consumer"),
     ...only("offset.flush.interval.ms", "consumer"),
     ...tolerance,
-    ...listPathWarnings(keys, transforms),
+    ...listPathWarnings(keys, transforms.filter(isMask)),
     ...keys.raw["offsets.max.padding"] !== undefined && partial.offsets !== "equal"
       ? [`${keys.pathOf("offsets.max.padding")} has no effect: offsets is translated`]
       : [],
@@ -338,10 +328,10 @@ export const checkFlow = (facts: FlowFacts): ReadonlyArray<string> => {
     checkGuarantee,
     checkRegistries,
     checkDeadLetters,
-    checkMaskedKeys,
     checkEqualOffsets,
     checkPartitioning
   ]
   for (const check of checks) check(facts)
+  checkMaskedKeys(facts.keys, facts.transforms.filter(isMask))
   return warningsOf(facts)
 }

@@ -3,6 +3,7 @@ import { Predicate, Redacted } from "effect"
 import type { flowSettings } from "./flowSettings.ts"
 import type { KafkaSettingTypes, Scope } from "./kafkaSettings.ts"
 import { TreeSize } from "./limits.ts"
+import type { KeyFormat } from "./masks.ts"
 import { type ConfigProblem, problem } from "./problems.ts"
 import type { RegistrySettingName } from "./registrySettings.ts"
 import type { Settings, StructOf } from "./setting.ts"
@@ -39,7 +40,10 @@ export type ClusterInput =
   & Omit<ClientInput<Scope, "">, "bootstrap.servers">
   & Optional<Record<RegistrySettingName, Text | number>>
 
-type ParamsOf<Table> = Exclude<{ [Type in keyof Table]: keyof Table[Type] & string }[keyof Table], typeof USER_PARAM>
+type ParamsOf<Table> = Exclude<
+  { [Type in keyof Table]: keyof Table[Type] & string }[keyof Table],
+  typeof USER_PARAM | "topics"
+>
 
 /** The keys of `transforms` or `predicates`. */
 type BlocksInput<Kind extends string, Table> =
@@ -47,7 +51,12 @@ type BlocksInput<Kind extends string, Table> =
   & Optional<Record<`${Kind}.${string}.type`, keyof Table>>
   & Optional<Record<`${Kind}.${string}.${ParamsOf<Table>}`, Text | number | boolean>>
 
+type MaskEntryInput =
+  & { readonly key: "keep" | "hash" | "fields"; readonly "key.format"?: KeyFormat | undefined }
+  & Optional<Record<"keep" | "hash.fields" | "headers", Text>>
+
 interface TransformsInput {
+  readonly [key: `transforms.${string}.topics`]: Readonly<Record<string, "public" | MaskEntryInput>> | undefined
   readonly [key: `transforms.${string}.predicate`]: string | undefined
   readonly [key: `transforms.${string}.negate`]: boolean | undefined
   readonly [key: `transforms.${string}.params.${string}`]: Text | number | boolean | undefined

@@ -6,64 +6,24 @@
  */
 import { resolve } from "node:path"
 import { splitList } from "../util/text.ts"
-import { describeLength, MAX_LIST_ENTRIES, MAX_TRANSFORMS } from "./limits.ts"
+import { describeLength, MAX_TRANSFORMS } from "./limits.ts"
+import { checkMaskJson, MASK_JSON_PARAMS, MASK_PARAMS, readMask } from "./masks.ts"
+import { changesKey, listMaskParams } from "./maskTable.ts"
 import { nearest } from "./nearest.ts"
-import { parsePattern } from "./pattern.ts"
-import { formatValue, type Hints, describeValue, listAllowed } from "./problems.ts"
+import { describeValue, listAllowed } from "./problems.ts"
 import { isValidReplacement } from "./replacement.ts"
-import type { TreeMap } from "./tree.ts"
+import {
+  asList,
+  flagParam,
+  type FlowKeys,
+  integerParam,
+  isDottedPath,
+  optionalParam,
+  readParam,
+  requiredParam,
+  type TypeTable
+} from "./transformParams.ts"
 import type { PredicateSpec, TransformSpec } from "./types.ts"
-
-interface ParamInfo {
-  readonly required: boolean
-  readonly allowed: string
-  readonly pattern?: true
-  /** Its entries are separated by commas. */
-  readonly isList?: true
-  readonly isSecret?: true
-  readonly isValid?: (text: string) => boolean
-}
-export type TypeTable = Readonly<Record<string, Readonly<Record<string, ParamInfo>>>>
-
-const requiredParam = (allowed: string): ParamInfo => ({ required: true, allowed })
-const optionalParam = (allowed: string): ParamInfo => ({ required: false, allowed })
-
-const asList = (param: ParamInfo, isValidEntry = (_entry: string): boolean => true): ParamInfo => ({
-  ...param,
-  isList: true,
-  isValid: (text) => splitList(text).length > 0 && splitList(text).every(isValidEntry)
-})
-
-/** Wildcards and JSONPath would match no field, and so would silently mask nothing. */
-export const isDottedPath = (path: string): boolean =>
-  path.split(".").every((name) => name !== "" && name !== "$" && !/[*[\]]/.test(name))
-
-const pathsParam = (meaning: string): ParamInfo =>
-  asList(optionalParam(`${meaning}, separated by commas, without wildcards or brackets`), isDottedPath)
-
-const integerParam = (meaning: string, min: number, max: number, byDefault: number | string): ParamInfo => ({
-  ...optionalParam(`${meaning}, from ${min} to ${max} (default: ${byDefault})`),
-  isValid: (text) => /^\d+$/.test(text) && Number(text) >= min && Number(text) <= max
-})
-
-const flagParam = (allowed: string): ParamInfo => ({
-  ...optionalParam(allowed),
-  isValid: (text) => /^(true|false)$/i.test(text)
-})
-
-/** A shorter key could be guessed, and with it every hashed value that can be. */
-const MIN_SECRET_LENGTH = 16
-
-const SECRET_PARAM: ParamInfo = {
-  ...optionalParam(`the key of the hash, with at least ${MIN_SECRET_LENGTH} characters`),
-  isSecret: true,
-  isValid: (text) => text.length >= MIN_SECRET_LENGTH
-}
-
-const KEEP_PARAM = asList(
-  optionalParam("the dotted paths that pass, separated by commas, without brackets; a final .* passes a whole object"),
-  (path) => isDottedPath(path.replace(/\.\*$/, ""))
-)
 
 const DEFAULT_TIMEOUT_MS = 60_000
 /** The prefix of the parameters that are passed on to the user's code. */
@@ -91,29 +51,8 @@ export const TRANSFORM_TYPES = {
     replacement: requiredParam("the new topic name, $1 for the first group")
   },
   Filter: {},
-  Mask: {
-    keep: KEEP_PARAM,
-    "hash.fields": pathsParam("the dotted paths that pass as a keyed hash"),
-    "hash.secret": SECRET_PARAM,
-    key: {
-      ...requiredParam("keep, hash, or fields for a key that is a document, to which keep and hash.fields then apply"),
-      isValid: (text) => ["keep", "hash", "fields"].includes(text)
-    },
-    headers: asList(optionalParam("the keys of the headers that pass, separated by commas"))
-  },
-  MaskJson: {
-    keep: KEEP_PARAM,
-    fields: pathsParam("in place of keep, the dotted paths to mask"),
-    replacement: optionalParam(
-      "the text that replaces each masked value; without it or replace.with, the fields are removed"
-    ),
-    "replace.with": {
-      ...optionalParam("blank, for a constant of the same JSON type, or hash, for a keyed hash"),
-      isValid: (text) => text === "blank" || text === "hash"
-    },
-    "hash.secret": SECRET_PARAM,
-    "schema.id.prefix": flagParam("false (default), or true if a value may start with a schema id")
-  },
+  Mask: MASK_PARAMS,
+  MaskJson: MASK_JSON_PARAMS,
   module: { path: requiredParam("the path of a JavaScript module that exports transform(record)"), ...CALL_PARAMS },
   provided: CALL_PARAMS
 } satisfies TypeTable
@@ -151,7 +90,8 @@ export const hasPaths = (spec: TransformSpec): boolean => isMask(spec) || needsS
 /** True if the transform reads a record's value, and so may have been meant to withhold a record on which it fails. */
 export const mayMask = (spec: TransformSpec): boolean => hasPaths(spec) || isUserCode(spec)
 
-export const masksKey = ({ params, type }: TransformSpec): boolean => type === "Mask" && params.get("key") !== "keep"
+/** True if the transform changes the keys of at least one topic. */
+export const masksKey = (spec: TransformSpec): boolean => listMaskParams(spec).some(({ params }) => changesKey(params))
 
 export const isRouter = ({ type }: TransformSpec): boolean => type === "RegexRouter"
 
@@ -184,14 +124,6 @@ export const readCallSettings = ({ params }: TransformSpec): CallSettings => ({
     [...params].flatMap(([name, text]) => name.startsWith(USER_PREFIX) ? [[name.slice(USER_PREFIX.length), text]] : [])
   )
 })
-
-/** A flow's raw keys, with each key's path and the original spelling of its value. */
-export interface FlowKeys {
-  readonly raw: TreeMap
-  readonly pathOf: (key: string) => string
-  readonly textOf: (key: string) => string | null
-  readonly report: (key: string, what: string, hints?: Hints) => void
-}
 
 const COMMON = ["type", "predicate", "negate"]
 
@@ -258,21 +190,6 @@ const readType = ({ raw, report }: FlowKeys, key: string, table: TypeTable): str
   return null
 }
 
-const readParam = (
-  { raw, report, textOf }: FlowKeys,
-  key: string,
-  { allowed, isList, isSecret, isValid, pattern }: ParamInfo
-): string | null => {
-  const text = textOf(key)
-  const parsed = text && pattern === true ? parsePattern(text) : null
-  const excess = text && isList === true ? describeLength(splitList(text).length, MAX_LIST_ENTRIES) : null
-  if (!text || isValid?.(text) === false) report(key, `is ${formatValue(raw[key], isSecret)}`, { allowed })
-  else if (excess !== null) report(key, excess)
-  else if (parsed?.ok === false) report(key, `${formatValue(text)} ${parsed.why}`, { allowed })
-  else return parsed?.source ?? text
-  return null
-}
-
 /** Reads the type and the parameters of one transform or predicate. Returns null if its type is invalid. */
 const readBlock = (
   keys: FlowKeys,
@@ -299,7 +216,7 @@ const readBlock = (
       keys.report(key, `is not a parameter of ${type}`, hints)
       continue
     }
-    const value = readParam(keys, key, info)
+    const value = info.isMap === true ? null : readParam(keys, key, info)
     if (value !== null) params.set(param, value)
   }
   for (const [param, { allowed, required }] of infos) {
@@ -338,62 +255,9 @@ const readFlag = ({ raw, report, textOf }: FlowKeys, key: string): boolean => {
   return text === "true"
 }
 
-const checkMask = ({ raw, report }: FlowKeys, prefix: string): void => {
-  const has = (param: string): boolean => raw[prefix + param] !== undefined
-  if (!has("keep") && !has("hash.fields")) {
-    report(`${prefix}keep`, "is missing", { allowed: "the dotted paths that pass or, in hash.fields, those to hash" })
-  }
-  const user = has("hash.fields") ? "hash.fields is set" : raw[`${prefix}key`] === "hash" ? "key is hash" : null
-  if (user !== null && !has("hash.secret")) report(`${prefix}hash.secret`, `is missing: ${user}`)
-  if (user === null && has("hash.secret")) {
-    report(`${prefix}hash.secret`, "has no effect: hash.fields is not set, and key is not hash")
-  }
-}
-
-const checkMaskJson = ({ raw, report }: FlowKeys, prefix: string): void => {
-  const has = (param: string): boolean => raw[prefix + param] !== undefined
-  for (const [param, other] of [["fields", "keep"], ["replacement", "replace.with"]] as const) {
-    if (has(param) && has(other)) report(prefix + param, `cannot be combined with ${other}; remove one of them`)
-  }
-  if (!has("fields") && !has("keep")) {
-    report(`${prefix}keep`, "is missing", { allowed: "the dotted paths that pass or, in fields, those to mask" })
-  }
-  if (has("hash.secret") !== (raw[`${prefix}replace.with`] === "hash")) {
-    const what = has("hash.secret") ? "has no effect: replace.with is not hash" : "is missing: replace.with is hash"
-    report(`${prefix}hash.secret`, what)
-  }
-}
-
-/** What a path contains if its list was written in another syntax. A field's name could contain the same, so these are only warnings. */
-const PATH_MISTAKES: ReadonlyArray<readonly [RegExp, string]> = [
-  [/^["']|["']$/, "its quotes are part of the field's name; remove them"],
-  [/\s(#|!|\/\/)/, "the comment is part of the field's name; put it on a line of its own"],
-  [/[;\s]/, "that is one path; if it is meant to be several, separate them with commas"]
-]
-
-const warnOfPaths = (at: string, text: string): ReadonlyArray<string> => {
-  const warnings = splitList(text).flatMap((path) => {
-    const [, advice] = PATH_MISTAKES.find(([pattern]) => pattern.test(path)) ?? []
-    return advice === undefined
-      ? []
-      : [`${at} has the path ${JSON.stringify(path)}, which may match nothing: ${advice}`]
-  })
-  return text.trimEnd().endsWith(",")
-    ? [...warnings, `${at} ends with a comma, so paths may be missing; put them all on one line`]
-    : warnings
-}
-
-export const listPathWarnings = ({ pathOf }: FlowKeys, specs: ReadonlyArray<TransformSpec>): ReadonlyArray<string> =>
-  specs.filter(isMask).flatMap(({ name, params }) =>
-    ["keep", "fields", "hash.fields"].flatMap((setting) =>
-      warnOfPaths(pathOf(`transforms.${name}.${setting}`), params.get(setting) ?? "")
-    )
-  )
-
 const checkTransform = (keys: FlowKeys, spec: PredicateSpec): void => {
   const [{ raw, report }, { name, params, type }] = [keys, spec]
   const prefix = `transforms.${name}.`
-  if (type === "Mask") checkMask(keys, prefix)
   if (type === "MaskJson") checkMaskJson(keys, prefix)
   const [regex, replacement] = [params.get("regex"), params.get("replacement")]
   if (regex !== undefined && replacement !== undefined && !isValidReplacement(replacement, regex)) {
@@ -434,6 +298,7 @@ export const readTransforms = (keys: FlowKeys, folder: string): ReadonlyArray<Tr
     checkTransform(keys, block)
     const path = block.params.get("path")
     const params = path === undefined ? block.params : new Map(block.params).set("path", resolve(folder, path))
-    return [{ ...block, params, predicate: predicates.get(wanted) ?? null, negate }]
+    const table = block.type === "Mask" ? readMask(keys, block) : undefined
+    return [{ ...block, params, ...table && { table }, predicate: predicates.get(wanted) ?? null, negate }]
   })
 }

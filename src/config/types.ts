@@ -31,12 +31,24 @@ export interface PredicateSpec {
   readonly params: ReadonlyMap<string, string>
 }
 
+/** A mask's parameters for some topics, with its `hash.secret`. */
+export type MaskParams = ReadonlyMap<string, string>
+
+export interface MaskEntry {
+  /** For the names of source topics, as the file has it. */
+  readonly pattern: string
+  /** The records of a public topic pass unchanged. */
+  readonly params: MaskParams | "public"
+}
+
 export interface TransformSpec {
   readonly name: string
   /** A key of TRANSFORM_TYPES (transforms.ts). */
   readonly type: string
   /** For "module", `path` is absolute. */
   readonly params: ReadonlyMap<string, string>
+  /** The parameter `topics` of a Mask. Look a topic up with maskTable.ts. */
+  readonly table?: ReadonlyArray<MaskEntry>
   readonly predicate: PredicateSpec | null
   /** Applies the transform to records that do not match the predicate. */
   readonly negate: boolean

@@ -2,8 +2,9 @@
 import { type Series, SeriesMap } from "./series.ts"
 
 export interface MaskPaths {
-  /** For `FieldMatches`, whose setting is "field", this is `predicates.NAME`. */
+  /** For `FieldMatches`, whose setting is "field", this is `predicates.NAME`. For an entry of a table, it is `NAME.topics.KEY`. */
   readonly transform: string
+  readonly isEntry?: boolean
   /** The parameters that list the paths. */
   readonly setting: "fields" | "keep" | "hash.fields" | "keep or hash.fields" | "field"
   readonly paths: ReadonlyArray<string>

@@ -243,7 +243,7 @@ export class DeliveryCalls {
       }
       while (records.next()) {
         if (contains(this.#ranges, records.offset)) {
-          yield readRecord(records, this.rules.targetTopic, this.#delivery.partition)
+          yield readRecord(records, this.rules.targetTopic, this.#delivery)
         }
       }
     }

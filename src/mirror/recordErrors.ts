@@ -15,7 +15,7 @@ import { MAX_MERGED_BYTES } from "./copy/planBatches.ts"
 import { selectRecords, viewOf } from "./copy/splitOutputs.ts"
 import { copyRecord } from "./transforms/transform.ts"
 import type { Delivery } from "./sources/delivery.ts"
-import type { MirrorRecord } from "./transforms/transform.ts"
+import type { LocatedRecord } from "./transforms/transform.ts"
 import type { LaneContext } from "./laneContext.ts"
 import { FIRST_BACKOFF_MS, type WaitReason } from "./queueItem.ts"
 import { adviseOnRejection, type Rejection } from "./rejectedRecord.ts"
@@ -54,7 +54,7 @@ export const halveOutput = (output: Output): readonly [Output, Output] => {
 }
 
 /** The n-th record of an output, as it would have been written, with its position on the source. */
-const toMirrorRecord = (output: Output, { headers, key, timestamp, value }: Rec, n: number): MirrorRecord => {
+const toMirrorRecord = (output: Output, { headers, key, timestamp, value }: Rec, n: number): LocatedRecord => {
   const { source: { partition } = output, topic } = output
   return copyRecord({ topic, partition, offset: sourceOffset(output, n), timestamp, key, value, headers })
 }
@@ -64,7 +64,7 @@ const readRejection = Effect.fnUntraced(
   function*<E>(
     { options }: LaneContext<E>,
     delivery: Delivery,
-    record: MirrorRecord,
+    record: LocatedRecord,
     bytes: number,
     error: RecordRefused
   ): Effect.fn.Return<Rejection> {
@@ -159,7 +159,7 @@ const handleRejectedLetters = Effect.fnUntraced(function*<E>(
 })
 
 interface RejectedRecord {
-  readonly record: MirrorRecord
+  readonly record: LocatedRecord
   readonly error: RecordRefused
 }
 

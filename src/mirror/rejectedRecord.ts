@@ -11,7 +11,7 @@ import { iterateRecords, type Rec } from "../kafka/wire/batch/records.ts"
 import { kafkaError } from "../kafka/wire/protocol/kafkaErrors.ts"
 import { type Delivery, lastOffsetOf } from "./sources/delivery.ts"
 import type { Advice } from "../flow/findings/finding.ts"
-import type { MirrorRecord } from "./transforms/transform.ts"
+import type { LocatedRecord } from "./transforms/transform.ts"
 
 const DESCRIBE_TIMEOUT_MS = 5_000
 const UNLIMITED_MS = "9223372036854775807"
@@ -27,7 +27,7 @@ export const readTopicConfigs = (target: Cluster, topic: string): Effect.Effect<
 
 export interface Rejection {
   /** The record as it was sent, and the size of its batch. */
-  readonly record: MirrorRecord
+  readonly record: LocatedRecord
   readonly bytes: number
   readonly delivery: Delivery
   readonly error: RecordRefused

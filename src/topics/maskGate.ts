@@ -1,7 +1,7 @@
 /**
  * Keeps a running flow from mirroring a topic in which a mask would hide nothing.
  *
- * A wrong topic pattern is known in advance, so the topic refresh leaves those topics out (misappliedMasks.ts). Anything else shows only
+ * The topic refresh leaves out the topics that no mask names (unmaskedTopics.ts). A wrong path in a list of fields to hide shows only
  * in the records, and a topic may be empty at first. So the lanes hold a topic's records until its masks are proven (maskTrial.ts).
  */
 import { type Clock, Effect, FiberSet, Semaphore } from "effect"
@@ -14,8 +14,8 @@ import { endOf } from "../util/offsetRanges.ts"
 import type { ConnectedFlow } from "./connectedFlow.ts"
 import type { FlowTopics } from "./flowTopics.ts"
 import { MaskTrial, type TrialRange } from "./maskTrial.ts"
-import { findMisappliedMasks } from "./misappliedMasks.ts"
 import type { MirroredTopic } from "./selectTopics.ts"
+import { findUnmaskedTopics } from "./unmaskedTopics.ts"
 import type { UnmatchedMask } from "./unmatchedMasks.ts"
 
 /** The first records of a new topic may lack an optional field, so a short wait is not reported. */
@@ -44,7 +44,7 @@ export class MaskGate {
   readonly #hasMasks: boolean
   /** By source topic name. */
   readonly #topics = new Map<string, GatedTopic>()
-  #misapplied: ReadonlyArray<UnmatchedMask> = []
+  #leftOut: ReadonlyArray<UnmatchedMask> = []
 
   constructor(context: ConnectedFlow, clock: Clock.Clock, fork: (read: Effect.Effect<void>) => unknown) {
     this.#context = context
@@ -55,8 +55,8 @@ export class MaskGate {
 
   /** For the topic refresh: why it must leave out some of these topics. */
   findUnsafe(topics: ReadonlyArray<MirroredTopic>): ReadonlyArray<Finding> {
-    this.#misapplied = findMisappliedMasks(this.#context, topics)
-    return this.#misapplied.map(({ finding }) => finding)
+    this.#leftOut = findUnmaskedTopics(this.#context.flow, topics)
+    return this.#leftOut.map(({ finding }) => finding)
   }
 
   /** Returns why the delivery must wait, or null. */
@@ -96,7 +96,7 @@ export class MaskGate {
   readonly listRefusals = (): ReadonlyArray<UnmatchedMask> => {
     const beforeMs = monotonicMs(this.#clock) - QUIET_MS
     const lasting = this.#topics.values().filter(({ sinceMs }) => sinceMs <= beforeMs)
-    return [...this.#misapplied, ...lasting.flatMap(({ trial }) => trial.listUnproven())]
+    return [...this.#leftOut, ...lasting.flatMap(({ trial }) => trial.listUnproven())]
   }
 
   forget(topic: string): void {

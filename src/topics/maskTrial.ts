@@ -1,11 +1,11 @@
 /**
  * Tries a flow's masks on the records of one topic, to prove that each hides something there. `run` and `check` both use it.
  *
- * A mask needs that proof if a mistake would let everything pass: it lists the `fields` to hide, or applies only to the records that a
- * predicate selects. One record is enough, because a field may be optional. The control topic stores the proof, so it is needed once.
+ * Only a mask that lists the `fields` to hide needs that proof, because a wrong path would let everything pass. One record is enough,
+ * because a field may be optional. The control topic stores the proof, so it is needed once.
  */
 import { Effect, Schema } from "effect"
-import { isMask, isUserCode } from "../config/transforms.ts"
+import { isUserCode } from "../config/transforms.ts"
 import type { ResolvedFlow, TransformSpec } from "../config/types.ts"
 import { type ControlRecord, defineKind, withTopic } from "../flow/control/recordKind.ts"
 import type { Remedy } from "../flow/findings/finding.ts"
@@ -30,7 +30,7 @@ import { needsProvenance, withProvenance } from "./provenance.ts"
 import type { MirroredTopic } from "./selectTopics.ts"
 import { suggestExemption, toNamePattern, type UnmatchedMask, makeMaskRefusal } from "./unmatchedMasks.ts"
 
-/** By source topic, its id and the transform: the path that has matched, and the predicate that has selected the record. */
+/** By source topic, its id and the transform: the path that has matched. Nothing reads `predicate`, but a rollback needs it. */
 export const MaskProofRecord = defineKind(
   "mask-proof",
   Schema.Tuple([Schema.String, Schema.String, Schema.String]),
@@ -52,28 +52,18 @@ export interface TrialRange {
 }
 
 interface TriedMask extends TopicTransform {
-  /** Empty if it hides whatever it does not name. */
   readonly paths: ReadonlyArray<string>
-  /** Its predicate as text, if that chooses the records to mask. */
-  readonly selector: string | null
   isProven: boolean
-  /** The records that would have been mirrored with nothing hidden, and how many of them the predicate has selected. */
+  /** The records that would have been mirrored with nothing hidden. */
   misses: number
-  selectedMisses: number
 }
-
-const describeSelector = (spec: TransformSpec): string | null =>
-  spec.predicate === null || spec.negate || hasTopicPredicate(spec)
-    ? null
-    : JSON.stringify([spec.predicate.type, ...[...spec.predicate.params].toSorted()])
 
 const listTriedMasks = (flow: ResolvedFlow, topic: MirroredTopic): ReadonlyArray<TriedMask> =>
   traceTransforms(flow, nameBeforeRouting(topic)).flatMap((traced) => {
     const { selects, spec } = traced
-    if (!isMask(spec) || selects === "none" || isHeartbeatTopic(flow, topic.source)) return []
-    const [paths, selector] = [splitList(spec.params.get("fields")), describeSelector(spec)]
-    if (paths.length === 0 && selector === null) return []
-    return [{ ...traced, paths, selector, isProven: false, misses: 0, selectedMisses: 0 }]
+    const paths = splitList(spec.params.get("fields"))
+    if (paths.length === 0 || selects === "none" || isHeartbeatTopic(flow, topic.source)) return []
+    return [{ ...traced, paths, isProven: false, misses: 0 }]
   })
 
 const suggestPassing = (spec: TransformSpec, seen: string): Remedy => {
@@ -88,18 +78,10 @@ const suggestPassing = (spec: TransformSpec, seen: string): Remedy => {
     : { text: `${condition}, take it out of ${setting}, or remove the transform if no other topic needs it` }
 }
 
-const explainMisses = ({ misses, paths, selectedMisses, spec }: TriedMask): readonly [string, Array<Remedy>] => {
-  const { name, predicate } = spec
-  const records = pluralize(misses, "record")
-  if (selectedMisses === 0) {
-    const correction = { text: `If it should select them, correct predicates.${predicate?.name}` }
-    return [`its predicate "${predicate?.name}" selects none of the ${records} tried`, [correction]]
-  }
-  return [`no field is at ${listFirst(paths, 5)} in the ${records} tried`, [
-    { text: `If the field is elsewhere, such as under payload, correct the path in transforms.${name}.fields` },
-    { text: `If the field is rare, replace fields with transforms.${name}.keep, which lists the fields that may pass` }
-  ]]
-}
+const suggestPaths = ({ name }: TransformSpec): ReadonlyArray<Remedy> => [
+  { text: `If the field is elsewhere, such as under payload, correct the path in transforms.${name}.fields` },
+  { text: `If the field is rare, replace fields with transforms.${name}.keep, which lists the fields that may pass` }
+]
 
 export class MaskTrial {
   /** It is replaced when the topic grows. */
@@ -110,8 +92,8 @@ export class MaskTrial {
   readonly #masks: ReadonlyArray<TriedMask>
   /** By partition, the offsets that were tried. */
   readonly #tried = new Map<number, RangeSet>()
-  /** The masks that have let the current record pass, and whether their predicates selected it. */
-  readonly #passed = new Map<TriedMask, boolean>()
+  /** The masks that have let the current record pass. */
+  readonly #passed = new Set<TriedMask>()
   readonly #proofs: Array<ControlRecord> = []
   #chain: TransformChain | null = null
 
@@ -145,11 +127,11 @@ export class MaskTrial {
   listUnproven(): ReadonlyArray<UnmatchedMask> {
     const { source } = this.topic
     return this.#masks.filter((mask) => mask.misses > 0 && !this.#hasProof(mask)).map((mask) => {
-      const { names: [seen = source], spec } = mask
-      const [why, corrections] = explainMisses(mask)
+      const { misses, names: [seen = source], paths, spec } = mask
+      const why = `no field is at ${listFirst(paths, 5)} in the ${pluralize(misses, "record")} tried`
       const message =
         `transform "${spec.name}" would hide nothing in ${source}: ${why}. The topic is not mirrored until a record matches`
-      const remedies = [...corrections, suggestPassing(spec, seen)]
+      const remedies = [...suggestPaths(spec), suggestPassing(spec, seen)]
       return makeMaskRefusal({ transform: spec.name, source, seen }, message, remedies)
     })
   }
@@ -199,8 +181,7 @@ export class MaskTrial {
   #hasProof(mask: TriedMask): boolean {
     if (mask.isProven) return true
     const stored = MaskProofRecord.get(this.#context.controlLog.cached(), this.#toKey(mask))
-    if (stored === undefined || (mask.selector !== null && stored.predicate !== mask.selector)) return false
-    return mask.isProven = mask.paths.length === 0 || mask.paths.includes(stored.path ?? "")
+    return mask.isProven = mask.paths.includes(stored?.path ?? "")
   }
 
   /** Returns false if the trial need not or cannot continue. */
@@ -209,7 +190,7 @@ export class MaskTrial {
     const topic = nameBeforeRouting(this.topic)
     for (const record of records) {
       this.#passed.clear()
-      const outcome = await apply({ ...record, partition, topic })
+      const outcome = await apply({ ...record, partition, topic, sourceTopic: this.topic.source })
       if (this.#masks.every(({ isProven }) => isProven)) return false
       if (outcome.kind === "failed" && (outcome.retriable || outcome.error instanceof RetriesExhausted)) {
         this.outage = `transform "${outcome.transform}" failed at offset ${record.offset}: ${outcome.error.message}`
@@ -217,10 +198,7 @@ export class MaskTrial {
       }
       // A record that is dropped or fails is not mirrored.
       if (outcome.kind !== "keep") continue
-      for (const [mask, isSelected] of this.#passed) {
-        mask.misses++
-        if (isSelected) mask.selectedMisses++
-      }
+      for (const mask of this.#passed) mask.misses++
     }
     return true
   }
@@ -250,38 +228,21 @@ export class MaskTrial {
   }
 
   #observe(mask: TriedMask): TransformStep {
-    const { paths, selector, spec } = mask
     const counts = new MaskCounts()
     const schemas = this.#context.chain?.schemas
-    const { apply, name } = makeBuiltin(spec, counts, schemas)
-    const judge = (masked: MirrorRecord | null): MirrorRecord | null => {
-      const path = counts.list().flatMap((one) => one.paths).find(({ matched }) => matched > 0)?.path ?? null
-      if (paths.length > 0 && path === null) this.#passed.set(mask, true)
+    const { apply, name } = makeBuiltin(mask.spec, counts, schemas)
+    const observe = (record: MirrorRecord) => {
+      // A tombstone has no fields, so it proves nothing and may pass.
+      if (record.value === null) return record
+      const masked = apply(record)
+      const path = counts.list().flatMap((one) => one.paths).find(({ matched }) => matched > 0)?.path
+      if (path === undefined) this.#passed.add(mask)
       else if (!mask.isProven) {
         mask.isProven = true
-        this.#proofs.push(MaskProofRecord.make(this.#toKey(mask), { path, predicate: selector }))
+        this.#proofs.push(MaskProofRecord.make(this.#toKey(mask), { path, predicate: null }))
       }
       return masked
     }
-    const selected = addPredicate(
-      {
-        name,
-        apply: (record) => {
-          const masked = apply(record)
-          return masked instanceof Promise ? masked.then(judge) : judge(masked)
-        }
-      },
-      spec,
-      schemas
-    )
-    return {
-      name,
-      apply: (record) => {
-        // A tombstone has no fields, so it proves nothing and may pass.
-        if (record.value === null) return record
-        if (selector !== null) this.#passed.set(mask, false)
-        return selected.apply(record)
-      }
-    }
+    return addPredicate({ name, apply: observe }, mask.spec, schemas)
   }
 }

@@ -115,7 +115,7 @@ const judgeMask = (
     const what = `${verb} nothing in ${topic}: no field was at ${listPaths(paths)} in ${pluralize(records, noun)}`
     return report(topic, "", what, [
       suggestCorrection(mask, "If the field is elsewhere, such as under payload"),
-      suggestExemption(transform, topic)
+      ...mask.isEntry === true ? [] : [suggestExemption(transform, topic)]
     ])
   })
   const matching = topics.filter(hasMatched)

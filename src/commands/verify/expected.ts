@@ -39,7 +39,7 @@ const visit = (outcome: TransformOutcome, original: Rec, visitor: ExpectedVisito
 
 /** A failed record is reported as it is in `sourceRecords`, because the dead-letter topic has those bytes. */
 const visitTransformed = (
-  { chain, origins, partition, targetClusterId, targetTopic }: ComparedRange,
+  { chain, origins, partition, targetClusterId, targetTopic, topic: sourceTopic }: ComparedRange,
   { failures, records }: MappedRecords,
   visitor: ExpectedVisitor,
   sourceRecords = records
@@ -56,7 +56,7 @@ const visitTransformed = (
     const origin = origins?.read(sourceRecords[i] as Rec)
     if (origin?.path.some((id) => id === targetClusterId) === true) return LOOPING
     const headers = origin?.kind === "inherited" ? removeProvenance(record.headers) : record.headers
-    const [input, failure] = [{ ...record, headers, topic: targetTopic, partition }, failures?.get(record)]
+    const [input, failure] = [{ ...record, headers, topic: targetTopic, sourceTopic, partition }, failures?.get(record)]
     return failure === undefined ? chain.apply(input) : failUnlessDropped(chain, input, failure)
   })
   const visitAll = (resolved: ReadonlyArray<TransformOutcome>): void => {

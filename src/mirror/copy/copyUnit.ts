@@ -7,13 +7,13 @@ import type { Codec } from "../../kafka/wire/batch/recordBatch.ts"
 import type { SourcePartition } from "../../kafka/wire/partitionName.ts"
 import type { Outgoing } from "../../txn/producer/produceState.ts"
 import type { KeyPlacement } from "./placement.ts"
-import type { MirrorRecord, TransformOutcome } from "../transforms/transform.ts"
+import type { LocatedRecord, MirrorRecord, TransformOutcome } from "../transforms/transform.ts"
 import type { TransformChain } from "../transforms/chain.ts"
 import type { GrowthAllowance } from "./growth.ts"
 
 /** A record for the dead-letter topic, with the cause. */
 export interface DeadLetter {
-  readonly record: MirrorRecord
+  readonly record: LocatedRecord
   readonly sourceTopic: string
   /** As fetched, because the topic may have been recreated since. */
   readonly sourceTopicId: string

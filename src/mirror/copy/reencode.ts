@@ -92,9 +92,13 @@ const keep = (decoded: DecodedGroup, offset: number, outcome: TransformOutcome, 
 }
 
 /** The cursor's record. Its parts are slices of the cursor's bytes. */
-export const readRecord = (records: RawRecords, topic: string, partition: number): MirrorRecord => {
+export const readRecord = (
+  records: RawRecords,
+  topic: string,
+  { partition, topic: sourceTopic }: Delivery
+): MirrorRecord => {
   const { hasAppendTime, headers, keyAndValue: { key, value }, offset, time } = records
-  return { topic, partition, offset, timestamp: BigInt(time), hasAppendTime, key, value, headers }
+  return { topic, sourceTopic, partition, offset, timestamp: BigInt(time), hasAppendTime, key, value, headers }
 }
 
 /** Batches are decompressed together if at least this many fit into JOINED_BYTES. */
@@ -149,7 +153,6 @@ const decodePart = async (
 ): Promise<void> => {
   let { decoded } = builder
   const { allowance, chain, mergeBytes = MAX_MERGED_BYTES, targetTopic } = rules
-  const { partition } = delivery
   let next = 0
   let range = acquired[0]
   let expected = range?.first ?? 0
@@ -188,7 +191,7 @@ const decodePart = async (
       keep(decoded, offset, known, sourceBytes)
       continue
     }
-    const original = readRecord(records, targetTopic, partition)
+    const original = readRecord(records, targetTopic, delivery)
     const applied = known ?? (rules.call ?? (chain as TransformChain).apply)(original)
     const outcome = applied instanceof Promise ? await applied : applied
     if (outcome === null) {

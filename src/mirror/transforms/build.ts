@@ -1,6 +1,6 @@
 /** Builds a flow's transform chain from its configuration. A chain is null without transforms, so that batches pass through. */
 import { Effect, FiberSet, Predicate, type Scope } from "effect"
-import { isUserCode, masksKey, needsSchemas, readCallSettings } from "../../config/transforms.ts"
+import { isMask, isUserCode, masksKey, needsSchemas, readCallSettings } from "../../config/transforms.ts"
 import type { TransformSpec } from "../../config/types.ts"
 import { monotonicMs } from "../../kafka/wire/retry.ts"
 import type { MaskCounts } from "../../metrics/maskCounts.ts"
@@ -8,6 +8,7 @@ import { makeLog } from "../../util/log.ts"
 import { makeBuiltin } from "./builtin.ts"
 import { limitConcurrency, measureCalls, type OnTransformCall, openCaller } from "./calls.ts"
 import { makeChain, type TransformChain } from "./chain.ts"
+import { closeChain, leaveTrail } from "./closedChain.ts"
 import type { SourceSchemas } from "./fields/sourceSchemas.ts"
 import { TransformError } from "./transformError.ts"
 import { addPredicate } from "./predicates.ts"
@@ -86,7 +87,7 @@ const hidesOrigin = (spec: TransformSpec, later: Specs): boolean =>
 
 const finishStep = (step: TransformStep, spec: TransformSpec, specs: Specs, { masks, schemas }: ChainResources) => {
   const apply = hidesOrigin(spec, specs.slice(specs.indexOf(spec) + 1)) ? keepOrigin(step.apply) : step.apply
-  return addPredicate({ ...step, apply }, spec, schemas, masks)
+  return addPredicate({ ...step, apply: isMask(spec) ? leaveTrail(apply, spec) : apply }, spec, schemas, masks)
 }
 
 const failUnopened: ApplyStep = () => {
@@ -109,6 +110,7 @@ const openStep = Effect.fnUntraced(function*(spec: TransformSpec, resources: Cha
 
 /** Enforces each `concurrency` that is below the number of records that the caller transforms at once. */
 const toChain = (
+  specs: Specs,
   steps: ReadonlyArray<TransformStep>,
   { schemas }: ChainResources,
   callerLimit = Infinity
@@ -117,12 +119,12 @@ const toChain = (
     const { apply, concurrency = Infinity } = step
     return concurrency < callerLimit ? { ...step, apply: limitConcurrency(apply, concurrency) } : step
   }
-  return steps.length === 0 ? null : { ...makeChain(steps.map(limitStep)), schemas }
+  return steps.length === 0 ? null : closeChain({ ...makeChain(steps.map(limitStep)), schemas }, specs)
 }
 
 /** A chain that predicts target topics (routed.ts). It loads none of the user's code, and fails a record that needs it. */
 export const buildChain = (specs: Specs, resources: ChainResources = {}): TransformChain | null =>
-  toChain(specs.map((spec) => finishStep(buildStep(spec, resources), spec, specs, resources)), resources)
+  toChain(specs, specs.map((spec) => finishStep(buildStep(spec, resources), spec, specs, resources)), resources)
 
 export interface LaneChainOptions extends ChainResources {
   readonly onCall?: OnTransformCall
@@ -142,7 +144,7 @@ export const openLaneChains = Effect.fnUntraced(
       const apply = limitRetries(measured, readCallSettings(spec).maxRetries, errorLog.nowMs)
       steps.push(finishStep({ ...step, apply }, spec, specs, options))
     }
-    return () => toChain(steps, options, Math.max(...steps.map(({ concurrency = 1 }) => concurrency)))
+    return () => toChain(specs, steps, options, Math.max(...steps.map(({ concurrency = 1 }) => concurrency)))
   }
 )
 
@@ -156,5 +158,5 @@ export const openCommandChain = Effect.fnUntraced(function*(specs: Specs, resour
     const apply = isUserCode(spec) ? retryInPlace(step.apply, readCallSettings(spec).maxRetries, sleep) : step.apply
     steps.push(finishStep({ ...step, apply }, spec, specs, resources))
   }
-  return toChain(steps, resources)
+  return toChain(specs, steps, resources)
 })

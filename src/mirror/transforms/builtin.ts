@@ -2,8 +2,8 @@
  * The built-in transforms. Those that Kafka Connect has too take Connect's parameter names, so a
  * MirrorMaker 2 configuration works unchanged.
  */
+import type { MaskSpec } from "../../config/maskTable.ts"
 import { expandReplacement } from "../../config/replacement.ts"
-import type { PredicateSpec } from "../../config/types.ts"
 import { MaskCounts } from "../../metrics/maskCounts.ts"
 import { splitList } from "../../util/text.ts"
 import { boundedRegex } from "../../util/boundedRegex.ts"
@@ -62,14 +62,13 @@ const regexRouter = ({ required }: Parameters): OnEnvelope => {
 }
 
 type Factory = (
-  parameters: Parameters,
-  name: string,
+  spec: MaskSpec,
   masks: MaskCounts,
   schemas: SourceSchemas | null
 ) => Omit<TransformStep, "name">
 
-const fromEnvelope = (make: (parameters: Parameters) => OnEnvelope): Factory => (parameters) => {
-  const onEnvelope = make(parameters)
+const fromEnvelope = (make: (parameters: Parameters) => OnEnvelope): Factory => (spec) => {
+  const onEnvelope = make(readParameters(spec))
   return { apply: onEnvelope, onEnvelope, route: onEnvelope }
 }
 
@@ -81,17 +80,20 @@ const factories: Readonly<Record<string, Factory>> = {
   // Drops every record or, with a predicate, only the matching ones.
   Filter: fromEnvelope(() => () => null),
   Mask: makeMask,
-  MaskJson: (parameters, name, masks) => ({ apply: makeMaskJson(parameters, name, masks), route: (record) => record })
+  MaskJson: (spec, masks) => ({
+    apply: makeMaskJson(readParameters(spec), spec.name, masks),
+    route: (record) => record
+  })
 }
 
 export const builtinTypes: ReadonlyArray<string> = Object.keys(factories)
 
 export const makeBuiltin = (
-  spec: PredicateSpec,
+  spec: MaskSpec,
   masks = new MaskCounts(),
   schemas: SourceSchemas | null = null
 ): TransformStep => {
   const make = factories[spec.type]
   if (make === undefined) throw new Error(`${spec.type} is not a built-in transform`)
-  return { name: spec.name, ...make(readParameters(spec), spec.name, masks, schemas) }
+  return { name: spec.name, ...make(spec, masks, schemas) }
 }

@@ -1,115 +1,54 @@
 /** The transform Mask: an allow-list for the key, the headers and the value of a record, in any format. */
-import { isUtf8 } from "node:buffer"
+import { findMaskEntries, listMaskParams, type MaskSpec, nameMaskEntry } from "../../config/maskTable.ts"
+import type { MaskEntry, MaskParams } from "../../config/types.ts"
 import type { MaskCounts } from "../../metrics/maskCounts.ts"
-import { parseJson } from "../../util/json.ts"
 import { splitList } from "../../util/text.ts"
-import { type Document, hasKeySchema, findDocument, readDocument } from "./fields/documents.ts"
-import { type Hash, makeHash, makePermutation } from "./fields/hashes.ts"
-import { JSON_BYTES } from "./fields/jsonScanner.ts"
+import { type Document, findDocument, readDocument } from "./fields/documents.ts"
+import { makeHash, makePermutation } from "./fields/hashes.ts"
 import { parseKeptPath, parsePath } from "./fields/paths.ts"
-import { FieldRules, NO_OBSERVER, type PathObserver, type RuleOptions } from "./fields/rules.ts"
+import { FieldRules, NO_OBSERVER, type RuleOptions } from "./fields/rules.ts"
 import type { SourceSchemas } from "./fields/sourceSchemas.ts"
-import { UnreadableDocument } from "./fields/unreadable.ts"
 import { findPrefixHeader } from "./fields/wireFormat.ts"
-import type { Parameters } from "./parameters.ts"
+import { makeKeyMask } from "./maskKey.ts"
+import { readParameters } from "./parameters.ts"
 import type { Header, MirrorRecord, OnEnvelope, TransformStep } from "./transform.ts"
 import { countMatches, listPaths, waitForSchemas, withContent } from "./withFields.ts"
 
-/** Returns the key to write. It reports the paths that it finds in the key. */
-type MaskKey = (record: MirrorRecord, key: Buffer, observer: PathObserver) => Buffer
+type MaskRecord = (record: MirrorRecord) => MirrorRecord
 
-const aboutKey = (maskKey: MaskKey): MaskKey => (record, key, observer) => {
-  try {
-    return maskKey(record, key, observer)
-  } catch (error) {
-    throw error instanceof UnreadableDocument ? new UnreadableDocument(error.problem, "key") : error
-  }
+/** What the entries of one mask share. */
+interface MaskContext {
+  /** A permutation has a megabyte of tables. */
+  readonly hashes: Pick<RuleOptions, "hash" | "permute">
+  readonly hasTable: boolean
+  readonly counts: MaskCounts
+  readonly schemas: SourceSchemas | null
 }
 
-const NO_KEY_FIELD = "has no field that keep or hash.fields names, so all keys would become equal. " +
-  "Add the key's fields to one of them, or set key: hash"
-
-const UNHASHABLE_KEY = "has a field that cannot be hashed, such as an enum, a boolean or a Protobuf timestamp, " +
-  "so different keys would become equal. Set key: fields, and list that field in keep and the key's other fields in hash.fields"
-
-class UnhashableKey extends UnreadableDocument {}
-
-/** It fails only after the whole key is read, because other data may start like a document. */
-const makeKeyReader = (options: RuleOptions, schemas: SourceSchemas | null): MaskKey => {
-  let unhashable = 0
-  const rules = new FieldRules({ ...options, onUnhashable: () => void unhashable++ })
-  return (record, key, observer) => {
-    unhashable = 0
-    rules.observer = observer
-    const masked = readDocument(rules, findDocument(record, "key", key, schemas))
-    if (unhashable > 0) throw new UnhashableKey(UNHASHABLE_KEY)
-    return masked
-  }
+const makeHeaderTest = (lists: ReadonlyArray<MaskParams>): (header: Header) => boolean => {
+  const keys = lists.flatMap((params) => splitList(params.get("headers"))).map((key) => Buffer.from(key))
+  return ({ key }) => keys.some((listed) => key.equals(listed))
 }
 
-const makeFieldsKey = (options: RuleOptions, schemas: SourceSchemas | null): MaskKey => {
-  const readKey = makeKeyReader(options, schemas)
-  return (record, key, observer) => {
-    let hasField = false
-    const match = (index: number): void => {
-      hasField = true
-      observer.match(index)
-    }
-    const masked = readKey(record, key, { match, excuse: (index) => observer.excuse(index) })
-    if (!hasField) throw new UnreadableDocument(NO_KEY_FIELD)
-    return masked
-  }
-}
-
-/** A string gets the hash that it has as a field, whether it is plain text, JSON or serialized with a schema. */
-const makeHashedKey = (hash: Hash, options: RuleOptions, schemas: SourceSchemas | null): MaskKey => {
-  const readKey = makeKeyReader({ ...options, paths: [], unlisted: "hash", whole: "hash" }, schemas)
-  const hashFields = (record: MirrorRecord, key: Buffer) => readKey(record, key, NO_OBSERVER)
-  return (record, key) => {
-    if (findPrefixHeader(record.headers, "key") >= 0) return hashFields(record, key)
-    if (key[0] === JSON_BYTES.QUOTE && isUtf8(key) && parseJson(key.toString()) !== undefined) {
-      return hashFields(record, key)
-    }
-    try {
-      if (hasKeySchema(record, key, schemas)) return hashFields(record, key)
-    } catch (error) {
-      const onlyStartsLikeId = error instanceof UnreadableDocument && !(error instanceof UnhashableKey)
-      if (!onlyStartsLikeId) throw error
-    }
-    return Buffer.from(hash(key))
-  }
-}
-
-const makeKeyMask = (parameters: Parameters, options: RuleOptions, schemas: SourceSchemas | null): MaskKey => {
-  const method = parameters.optional("key")
-  if (method === "keep") return (_record, key) => key
-  if (method === "fields") return aboutKey(makeFieldsKey(options, schemas))
-  return aboutKey(makeHashedKey(makeHash(parameters.required("hash.secret")), options, schemas))
-}
-
-export const makeMask = (
-  parameters: Parameters,
-  transform: string,
-  counts: MaskCounts,
-  schemas: SourceSchemas | null
-): Omit<TransformStep, "name"> => {
-  const { optional, required } = parameters
+const makeEntryMask = (
+  name: string,
+  params: MaskParams,
+  { counts, hashes, hasTable, schemas }: MaskContext
+): MaskRecord => {
+  const parameters = readParameters({ name, params })
   const hashed = listPaths(parameters, "hash.fields")
   const kept = listPaths(parameters, "keep").filter((path) => !hashed.includes(path))
-  const needsHash = hashed.length > 0 || optional("key") === "hash"
-  const secret = needsHash ? required("hash.secret") : null
   const options: RuleOptions = {
     paths: [...kept.map(parseKeptPath), ...hashed.map((path, n) => parsePath(path, kept.length + n, "hash"))],
     unlisted: "blank",
     hidesUndeclared: true,
-    ...secret !== null && { hash: makeHash(secret), permute: makePermutation(secret) }
+    ...hashes
   }
   const rules = new FieldRules(options)
-  const maskKey = makeKeyMask(parameters, options, schemas)
+  const maskKey = makeKeyMask(params, options, schemas)
   const setting = hashed.length === 0 ? "keep" : kept.length === 0 ? "hash.fields" : "keep or hash.fields"
-  const findMatches = counts.open({ transform, setting, paths: [...kept, ...hashed] })
-  const headerKeys = splitList(optional("headers")).map((key) => Buffer.from(key))
-  const isListed = ({ key }: Header): boolean => headerKeys.some((listed) => key.equals(listed))
+  const findMatches = counts.open({ transform: name, isEntry: hasTable, setting, paths: [...kept, ...hashed] })
+  const isListed = makeHeaderTest([params])
 
   /** A header with a schema id is a part of the key or the value. */
   const maskHeaders = ({ headers, key }: MirrorRecord, value: Document | null): ReadonlyArray<Header> => {
@@ -123,11 +62,47 @@ export const makeMask = (
     const key = record.key && maskKey(record, record.key, rules.observer)
     return withContent(record, key, readDocument(rules, document), maskHeaders(record, document))
   })
-  const apply = (record: MirrorRecord): MirrorRecord => {
+  return (record) => {
     const { key, value } = record
     if (value !== null) return maskWithValue(record, value)
     return withContent(record, key && maskKey(record, key, NO_OBSERVER), null, maskHeaders(record, null))
   }
-  const route: OnEnvelope = (record) => ({ ...record, headers: record.headers.filter(isListed) })
-  return { apply: waitForSchemas(apply), route }
+}
+
+const pass: MaskRecord = (record) => record
+
+/** Returns the function for a source topic. An entry is built when its first record arrives. */
+const makeEntryFinder = (spec: MaskSpec, context: MaskContext): (sourceTopic: string) => MaskRecord => {
+  const build = (entry: MaskEntry): MaskRecord =>
+    entry.params === "public" ? pass : makeEntryMask(nameMaskEntry(spec, entry), entry.params, context)
+  const byPattern = new Map<string, MaskRecord>()
+  const find = (sourceTopic: string): MaskRecord => {
+    const [entry, rival] = findMaskEntries(spec, sourceTopic)
+    // closedChain.ts fails the record, unless another mask handles it.
+    if (entry === undefined) return pass
+    if (rival !== undefined) {
+      throw new Error(`both ${entry.pattern} and ${rival.pattern} match the topic ${sourceTopic}`)
+    }
+    return byPattern.getOrInsertComputed(entry.pattern, () => build(entry))
+  }
+  const byTopic = new Map<string, MaskRecord>()
+  return (sourceTopic) => byTopic.getOrInsertComputed(sourceTopic, find)
+}
+
+/** For predictions, which do not know the source topic: a header passes if any topic's may. */
+const makeRoute = (spec: MaskSpec): OnEnvelope => {
+  if (spec.table?.some(({ params }) => params === "public") === true) return (record) => record
+  const isListed = makeHeaderTest(listMaskParams(spec).map(({ params }) => params))
+  return (record) => ({ ...record, headers: record.headers.filter(isListed) })
+}
+
+export const makeMask = (
+  spec: MaskSpec,
+  counts: MaskCounts,
+  schemas: SourceSchemas | null
+): Omit<TransformStep, "name"> => {
+  const secret = spec.params.get("hash.secret")
+  const hashes = secret === undefined ? {} : { hash: makeHash(secret), permute: makePermutation(secret) }
+  const findMask = makeEntryFinder(spec, { hashes, hasTable: spec.table !== undefined, counts, schemas })
+  return { apply: waitForSchemas((record) => findMask(record.sourceTopic)(record)), route: makeRoute(spec) }
 }

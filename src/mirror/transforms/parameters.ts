@@ -1,7 +1,7 @@
 /** The parameters of one transform or predicate, which config/transforms.ts has validated. */
 import type { PredicateSpec } from "../../config/types.ts"
 
-export const readParameters = ({ name, params }: PredicateSpec) => {
+export const readParameters = ({ name, params }: Pick<PredicateSpec, "name" | "params">) => {
   const required = (key: string): string => {
     const value = params.get(key)
     if (value === undefined) throw new Error(`${name}.${key} is missing`)

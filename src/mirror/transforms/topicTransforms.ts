@@ -1,6 +1,7 @@
 /** Predicts which of a flow's transforms apply to a topic, without reading any record. The user's code is assumed to keep the topic. Pure. */
-import { isRouter } from "../../config/transforms.ts"
-import type { ResolvedFlow, TransformSpec } from "../../config/types.ts"
+import { changesKey, findMaskEntries } from "../../config/maskTable.ts"
+import { isMask, isRouter } from "../../config/transforms.ts"
+import type { MaskEntry, ResolvedFlow, TransformSpec } from "../../config/types.ts"
 import { isHeartbeatCopy } from "../../flow/heartbeatTopics.ts"
 import { makeBuiltin } from "./builtin.ts"
 import { makePredicate } from "./predicates.ts"
@@ -56,8 +57,26 @@ export const traceTransforms = (
   })
 }
 
-/** The names of the transforms that apply to at least some records of the topic. */
-export const listTopicTransforms = (flow: ResolvedFlow, topic: string): ReadonlyArray<string> =>
-  isHeartbeatCopy(flow, topic)
-    ? []
-    : traceTransforms(flow, topic).flatMap(({ selects, spec }) => selects === "none" ? [] : [spec.name])
+/** An entry of a mask that applies to some or all records of a topic. */
+export interface TopicMask extends TopicTransform, MaskEntry {}
+
+/** In the order of the transforms. `topic` is the target topic before transforms. */
+export const listTopicMasks = (
+  flow: Pick<ResolvedFlow, "transforms">,
+  sourceTopic: string,
+  topic: string
+): ReadonlyArray<TopicMask> =>
+  traceTransforms(flow, topic).filter(({ selects, spec }) => isMask(spec) && selects !== "none").flatMap((traced) =>
+    findMaskEntries(traced.spec, sourceTopic).map(({ params, pattern }) => ({ ...traced, params, pattern }))
+  )
+
+/** The masks that select only some records of a topic, and change their keys. */
+export const listPartialKeyMasks = (masks: ReadonlyArray<TopicMask>): ReadonlyArray<TopicMask> =>
+  masks.filter(({ params, selects }) => selects === "some" && changesKey(params))
+
+/** The names of the transforms that may change or drop some records of the topic. */
+export const listTopicTransforms = (flow: ResolvedFlow, sourceTopic: string, topic: string): ReadonlyArray<string> => {
+  const isUsed = ({ selects, spec }: TopicTransform): boolean =>
+    selects !== "none" && findMaskEntries(spec, sourceTopic).some(({ params }) => params !== "public")
+  return isHeartbeatCopy(flow, topic) ? [] : traceTransforms(flow, topic).filter(isUsed).map(({ spec }) => spec.name)
+}

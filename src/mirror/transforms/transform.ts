@@ -27,7 +27,17 @@ export interface Envelope {
   readonly isSelectedBy?: (transform: string) => boolean
 }
 
-export interface MirrorRecord extends Envelope {
+/** What the masks have done with one record so far. The masks write it, and closedChain.ts judges it. */
+export interface MaskTrail {
+  /** The masks that select some of the topic's records, and change their keys. One of them must do so, and only one. */
+  readonly keyMasks: ReadonlyArray<string>
+  /** "unlisted": it was selected only by masks whose tables have no entry for its topic. */
+  state: "unselected" | "unlisted" | "handled"
+  hasMaskedKey: boolean
+}
+
+/** A record with its position on the source. */
+export interface LocatedRecord extends Envelope {
   readonly partition: number
   /** The source offset. */
   readonly offset: number
@@ -37,16 +47,23 @@ export interface MirrorRecord extends Envelope {
   readonly hasAppendTime?: boolean
   readonly key: Buffer | null
   readonly value: Buffer | null
+}
+
+/** A record on its way through the transforms. */
+export interface MirrorRecord extends LocatedRecord {
+  readonly sourceTopic: string
   /** Lets a transform that reads fields find their schema in the source's registry. */
   readonly translatedIds?: TranslatedIds | undefined
   /** Present if a `KeySample` follows a transform that may change the key. */
   readonly sourceKey?: Buffer | null | undefined
+  /** Present if a record could pass the masks of the flow without being selected. */
+  readonly trail?: MaskTrail | undefined
 }
 
 const copyBytes = (bytes: Buffer): Buffer => Buffer.from(bytes)
 
 /** For a record that must outlive its batch, such as a failed one. Its parts are slices of a buffer that is reused. */
-export const copyRecord = (record: MirrorRecord): MirrorRecord => ({
+export const copyRecord = <R extends LocatedRecord>(record: R): R => ({
   ...record,
   key: record.key && copyBytes(record.key),
   value: record.value && copyBytes(record.value),

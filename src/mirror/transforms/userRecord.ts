@@ -159,6 +159,8 @@ export const fromUser = (result: unknown, record: MirrorRecord, given: Transform
     : asTimestamp(next.timestamp)
   return {
     topic: next.topic,
+    sourceTopic: record.sourceTopic,
+    trail: record.trail,
     partition: record.partition,
     offset: record.offset,
     timestamp,

@@ -1,7 +1,6 @@
 /** A mask that would hide nothing in a topic, in `check` and in a running flow. */
 import { assert, describe } from "@effect/vitest"
 import { Effect, Logger } from "effect"
-import { renderCheck } from "../../../src/cli/checkCommand.ts"
 import { replayDeadLetters } from "../../../src/index.ts"
 import { startService } from "../../../src/service/service.ts"
 import type { Plain } from "../../kit/configFile.ts"
@@ -12,13 +11,6 @@ import { type FlowWorld, makeFlowWorld } from "../service/flowWorld.ts"
 const MASK = { transforms: "mask", "transforms.mask.type": "MaskJson", "transforms.mask.fields": "card" }
 const [PAID, MASKED, FREE] = [`{"id":1,"card":"4111"}`, `{"id":1}`, `{"id":2}`]
 const NESTED = `{"payment":${PAID}}`
-
-const only = (pattern: string): Plain => ({
-  predicates: "p",
-  "predicates.p.type": "TopicNameMatches",
-  "predicates.p.pattern": pattern,
-  "transforms.mask.predicate": "p"
-})
 
 const repeat = (value: string, count: number): Array<string> => Array.from({ length: count }, () => value)
 
@@ -62,75 +54,6 @@ const readMaskTask = Effect.fnUntraced(
   Effect.provide(Logger.layer([])),
   Effect.scoped
 )
-
-describe("a mask whose predicate misses a topic", () => {
-  itVirtual.each([MASK, { "transforms.mask.fields": undefined, "transforms.mask.keep": "id" }])(
-    "leaves out the topic whose source name it matches, until the pattern is corrected: %j",
-    (mask) =>
-      Effect.gen(function*() {
-        const world = yield* makeWorld({ orders: [PAID], prices: [FREE] }, { ...mask, ...only("orders") })
-        const [refusal, ...others] = yield* listRefusals(world)
-        assert.isEmpty(others)
-        assert.match(refusal!.message, /hide nothing in orders, which it sees as east.orders: .* matches orders, but/)
-        assert.deepStrictEqual([world.values("east.orders"), world.values("east.prices")], [[], [FREE]])
-        assert.strictEqual((yield* readMaskTask(world))?.state, "problem")
-
-        const corrected = follow(refusal!.remedies[0])
-        assert.isEmpty(yield* listRefusals(world, corrected))
-        assert.deepStrictEqual(world.values("east.orders"), [MASKED])
-        const screen = renderCheck(yield* world.check(corrected))
-        assert.match(screen, /orders +east.orders +2 +mask\n +prices +east.prices +2 +none/)
-      })
-  )
-
-  itVirtual(
-    "leaves out every topic if it matches none, unless the file names the topic that it is for",
-    () =>
-      Effect.gen(function*() {
-        const world = yield* makeWorld({ orders: [PAID], prices: [FREE] })
-        const refusals = yield* listRefusals(world, only("east[.]ordres"))
-        assert.deepStrictEqual(refusals.map(({ subject }) => subject.name), ["orders", "prices"])
-        assert.isEmpty(world.values("east.orders"))
-        const later = { ...only("east[.]refunds"), topics: ["prices", "refunds"] }
-        assert.isTrue((yield* world.check(later)).ok)
-        yield* world.runAs(later)
-        yield* world.until("the prices", () => world.values("east.prices").length === 1)
-      })
-  )
-
-  itVirtual("takes the name that a router has given the topic", () =>
-    Effect.gen(function*() {
-      const world = yield* makeWorld(
-        { orders: [PAID] },
-        {
-          transforms: "merge, mask",
-          "transforms.merge.type": "RegexRouter",
-          "transforms.merge.regex": ".*",
-          "transforms.merge.replacement": "sales"
-        }
-      )
-      const [refusal] = yield* listRefusals(world, only("east[.]orders"))
-      assert.include(refusal?.message, "which it sees as sales")
-      assert.isEmpty(yield* listRefusals(world, only("sales")))
-      assert.deepStrictEqual(world.values("sales"), [MASKED])
-    }))
-
-  itVirtual("holds a topic in which no record has the header that it requires", () =>
-    Effect.gen(function*() {
-      const world = yield* makeWorld(
-        { orders: [] },
-        { predicates: "p", "predicates.p.type": "HasHeaderKey", "transforms.mask.predicate": "p" }
-      )
-      world.east.append("orders", 0, [
-        { value: FREE },
-        { value: PAID, headers: [{ key: Buffer.from("pii"), value: null }] }
-      ])
-      const [refusal] = yield* listRefusals(world, { "predicates.p.name": "PII" })
-      assert.include(refusal?.message, `its predicate "p" selects none of the 2 records`)
-      assert.isEmpty(yield* listRefusals(world, { "predicates.p.name": "pii" }))
-      assert.deepStrictEqual(world.values("east.orders"), [MASKED, FREE])
-    }))
-})
 
 describe("a mask whose fields do not occur in a topic", () => {
   itVirtual.each(

@@ -138,7 +138,16 @@ export const openRecordMirror = Effect.fnUntraced(function*(replay: DeadLetterRe
     function*(partition: number, records: ReadonlyArray<SourceRecord>, { onFailed }: OutcomeListener) {
       const { apply } = yield* prepareSteps(records)
       const outcomes = yield* Effect.promise(() =>
-        Promise.all(records.map((record) => apply({ ...record, topic: nameBeforeRouting(replay.mirrored), partition })))
+        Promise.all(
+          records.map((record) =>
+            apply({
+              ...record,
+              topic: nameBeforeRouting(replay.mirrored),
+              sourceTopic: replay.mirrored.source,
+              partition
+            })
+          )
+        )
       )
       const copies: Array<LateCopy> = []
       for (const [n, outcome] of outcomes.entries()) {

@@ -17,7 +17,7 @@ import { buildChain } from "../../../mirror/transforms/build.ts"
 import { IN_COMMAND } from "../../../mirror/transforms/fields/sourceSchemas.ts"
 import { openTransformSchemas } from "../../../sync/schemas/transformSchemas.ts"
 import { MaskTrial } from "../../../topics/maskTrial.ts"
-import { findMisappliedMasks } from "../../../topics/misappliedMasks.ts"
+import { findUnmaskedTopics } from "../../../topics/unmaskedTopics.ts"
 import { readTopicMapping } from "../../../topics/readMapping.ts"
 import { CommandError, refuse } from "../../../flow/commands/sender.ts"
 import type { ControlRecords } from "../../../flow/control/recordKind.ts"
@@ -112,7 +112,7 @@ const findMaskRefusal = Effect.fnUntraced(function*({ clusters, config, flow, mi
   const context = { config, flow, clusters, controlLog, naming, chain }
   const trial = new MaskTrial(context, mirrored)
   yield* trial.tryEnds()
-  return [...findMisappliedMasks(context, topics), ...trial.listUnproven()].map(({ finding }) => finding)
+  return [...findUnmaskedTopics(flow, topics), ...trial.listUnproven()].map(({ finding }) => finding)
     .find(({ subject }) => subject.name === mirrored.source)
 }, Effect.scoped)
 

@@ -213,7 +213,7 @@ export const previewStart = Effect.fnUntraced(function*(
       ...topic.otherTargets && { otherTargets: topic.otherTargets },
       partitions: topic.partitions,
       exists: exists(topic.target),
-      ...flow.transforms.length > 0 && { transforms: listTopicTransforms(flow, nameBeforeRouting(topic)) }
+      ...flow.transforms.length > 0 && { transforms: listTopicTransforms(flow, topic.source, nameBeforeRouting(topic)) }
     }))
   }
 })

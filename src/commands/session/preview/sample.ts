@@ -13,7 +13,7 @@ import { aboutFlow, type Finding, makeFinding } from "../../../flow/findings/fin
 import type { ConnectedFlow } from "../../../topics/connectedFlow.ts"
 import { spareHeartbeats } from "../../../topics/heartbeatContents.ts"
 import { MaskTrial } from "../../../topics/maskTrial.ts"
-import { findMisappliedMasks } from "../../../topics/misappliedMasks.ts"
+import { findUnmaskedTopics } from "../../../topics/unmaskedTopics.ts"
 import { addWarnings, findUnmatchedMasks, IN_SAMPLE } from "../../../topics/unmatchedMasks.ts"
 import { startOf } from "../../../config/flowStart.ts"
 import { firstOffsetToMirror } from "../../../flow/state/starts.ts"
@@ -74,8 +74,8 @@ const transformFirst = Effect.fnUntraced(function*(context: SampleContext, range
   })
   return yield* Effect.forEach(records, (record) =>
     Effect.promise(async () => ({
-      record: { ...record, partition, topic },
-      outcome: await apply({ ...record, partition, topic: target })
+      record: { ...record, partition, topic, sourceTopic: topic },
+      outcome: await apply({ ...record, partition, topic: target, sourceTopic: topic })
     })))
 })
 
@@ -166,7 +166,10 @@ export const checkMasks = Effect.fnUntraced(function*(context: SampleContext, ma
       ),
     { concurrency: CONCURRENCY, discard: true }
   )
-  const refusals = [...findMisappliedMasks(context, context.topics), ...trials.flatMap((trial) => trial.listUnproven())]
+  const refusals = [
+    ...findUnmaskedTopics(context.flow, context.topics),
+    ...trials.flatMap((trial) => trial.listUnproven())
+  ]
   const unmatched = addWarnings(refusals, findUnmatchedMasks(name, masks.list(), IN_SAMPLE))
   return [...findings, ...unmatched.map(({ finding }) => finding)]
 })

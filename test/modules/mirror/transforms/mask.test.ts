@@ -1,4 +1,5 @@
 import { Ajv } from "ajv"
+import avsc from "avsc"
 import { assert, describe, it } from "vitest"
 import { makeBuiltin } from "../../../../src/mirror/transforms/builtin.ts"
 import type { MirrorRecord } from "../../../../src/mirror/transforms/transform.ts"
@@ -111,6 +112,7 @@ describe("Mask's key", () => {
   const maskKey = (key: Buffer, params: Record<string, string>, schemas = toSchemas([])) =>
     openMask({ keep: "id", ...params }, schemas).mask({ key }).key
   const HASH = { key: "hash" }
+  const withFormat = (format: string) => ({ ...HASH, "key.format": format })
 
   it("has a string's hash as text, as JSON and as Avro, also in a tombstone", () => {
     const digest = hashText("ada")
@@ -123,11 +125,12 @@ describe("Mask's key", () => {
     assert.isNull(openMask({ keep: "id", ...HASH }).mask({ value: json({}) }).key)
   })
 
-  it("is hashed whole if it only starts like a schema id", () => {
+  it("is hashed whole as bytes if it only starts like a schema id", () => {
     const schema = toAvro("string")
     const [long, misfit] = [framed("\x04ab"), framed("not a string")]
     for (const key of [long, misfit]) {
-      assert.deepStrictEqual(maskKey(key, HASH, toSchemas([schema])), Buffer.from(hashText(key)))
+      assert.throws(() => maskKey(key, HASH, toSchemas([schema])), /^the key is not text.*key.format/)
+      assert.deepStrictEqual(maskKey(key, withFormat("bytes"), toSchemas([schema])), Buffer.from(hashText(key)))
     }
     assert.strictEqual(maskKey(long, HASH, toSchemas([schema], [1]))?.indexOf(PREFIX), 0)
   })
@@ -182,15 +185,79 @@ describe("Mask's key", () => {
     assert.deepStrictEqual(mask({ key: framed(`{"id":null}`) }).key, framed(`{"id":null}`))
   })
 
-  it("is masked by the same paths with fields, and fails if they would make all keys equal", () => {
+  it("is masked by the same paths with fields, and fails if that would blank any of its fields", () => {
     const params = { key: "fields", "hash.fields": "email" }
-    assert.deepStrictEqual(
-      maskKey(json({ id: 7, email: "e", name: "n" }), params),
-      json({ id: 7, email: hashText("e") })
-    )
-    assert.throws(() => maskKey(json({ name: "n" }), params), /^the key has no field that keep or hash.fields names/)
+    assert.deepStrictEqual(maskKey(json({ id: 7, email: "e" }), params), json({ id: 7, email: hashText("e") }))
+    for (const key of [{ name: "n" }, { id: 7, region: "eu" }, { id: { shard: 1 } }]) {
+      assert.throws(() => maskKey(json(key), params), /^the key has a field that neither keep nor hash.fields names/)
+    }
     assert.throws(() => maskKey(Buffer.from("ada"), params), /^the key is not valid JSON$/)
   })
+
+  const toEnvelope = (id: number) => ({
+    schema: { type: "struct", name: "shop.Key", fields: [{ field: "id", type: "int32" }] },
+    payload: { id }
+  })
+
+  it("fails in an envelope of which only the schema is named", () => {
+    const key = json(toEnvelope(7))
+    assert.throws(() => maskKey(key, { key: "fields", keep: "schema.*" }), /neither keep nor hash.fields names/)
+    assert.deepStrictEqual(maskKey(key, { key: "fields", keep: "schema.*, payload.id" }), key)
+  })
+
+  const toBytes = (value: bigint, length: number) =>
+    Buffer.from(BigInt.asUintN(8 * length, value).toString(16).padStart(2 * length, "0"), "hex")
+  const UUID = "f47ac10b-58cc-4372-a567-0e02b2c3d479"
+
+  it.each(
+    [
+      ["long", toBytes(42n, 8), "long", 42, (id: number) => toBytes(BigInt(id), 8)],
+      ["long", toBytes(-5n, 8), "long", -5, (id: number) => toBytes(BigInt(id), 8)],
+      ["int", toBytes(-42n, 4), "int", -42, (id: number) => toBytes(BigInt(id), 4)],
+      ["uuid", Buffer.from(UUID), { type: "string", logicalType: "uuid" }, UUID, (id: string) => Buffer.from(id)],
+      ["uuid", json(UUID), { type: "string", logicalType: "uuid" }, UUID, json],
+      ["string", Buffer.from("[eu]\x01ada"), "string", "[eu]\x01ada", (id: string) => Buffer.from(id)],
+      ["json", json({ id: 42 }), "long", 42, (id: number) => json({ id })],
+      ["json", json(["ada"]), "string", "ada", (id: string) => json([id])],
+      ["json", json(toEnvelope(42)), "int", 42, (id: number) => json(toEnvelope(id))]
+    ] as const
+  )("keeps the format %s, and joins with an Avro field of that type: %s", (format, key, type, id, encode) => {
+    const { schema } = toKeyRecord(type)
+    const avro = avsc.Type.forSchema(JSON.parse(schema))
+    const { mask } = openMask({ "hash.fields": "id", ...withFormat(format) }, toSchemas([toKeyRecord(type)]))
+    const copy = mask({ key, value: framed(avro.toBuffer({ id })) })
+    const hashed = avro.fromBuffer(copy.value!.subarray(PREFIX.length)).id
+    assert.notStrictEqual(hashed, id)
+    assert.deepStrictEqual(copy.key, encode(hashed as never))
+    assert.deepStrictEqual(mask({ key }).key, copy.key)
+  })
+
+  it.each([
+    [toBytes(42n, 8), /^the key is not text.*key.format to long or int/],
+    [Buffer.of(0xc3, 0x28), /^the key is not text/],
+    [json({ id: 7 }), /^the key is a JSON object or array. Set key.format: json/],
+    [Buffer.from(" [7]"), /^the key is a JSON object or array/]
+  ])("needs a format for %s, where bytes gives the hash of the whole key", (key, message) => {
+    assert.throws(() => maskKey(key, HASH), message)
+    assert.deepStrictEqual(maskKey(key, withFormat("bytes")), Buffer.from(hashText(key)))
+  })
+
+  it.each(["", "42", "[eu] ada", "{user}:7", "Zoë\tZ"])(
+    "needs no format for the text %j",
+    (text) => assert.deepStrictEqual(maskKey(Buffer.from(text), HASH), Buffer.from(hashText(text)))
+  )
+
+  it.each(["long", "int", "uuid", "string", "json"])(
+    "fails if it does not have the format %s",
+    (format) =>
+      assert.throws(
+        () => maskKey(framed("\x0asecret"), withFormat(format)),
+        new RegExp(`^the key is not .*key.format: ${format} `)
+      )
+  )
+
+  it("keeps the schema member of a JSON key that is no envelope secret", () =>
+    assert.deepStrictEqual(maskKey(json({ schema: "ada" }), withFormat("json")), json({ schema: hashText("ada") })))
 })
 
 describe("Mask's headers", () => {

@@ -32,6 +32,7 @@ export const toSchemas = (
 
 export const toRecord = (content: Partial<MirrorRecord>): MirrorRecord => ({
   topic: "t",
+  sourceTopic: "t",
   partition: 0,
   offset: 0,
   timestamp: 0n,
