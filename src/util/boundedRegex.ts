@@ -99,8 +99,8 @@ const execWithLimit = (regex: RegExp, name: string): Captures | null | "timeout"
 }
 
 /** Throws a SyntaxError if `source` is invalid. `test` and `exec` may throw PatternTimeout. */
-export const boundedRegex = (source: string): BoundedRegex => {
-  const native = new RegExp(`^(?:${source})$`)
+export const boundedRegex = (source: string, flags: "u" | "" = ""): BoundedRegex => {
+  const native = new RegExp(`^(?:${source})$`, flags)
   const cheapLength = maxCheapLength(source)
   let re2: Re2.RE2JS | null | undefined
   // The same names come back at every refresh, and with every record.

@@ -2,9 +2,10 @@
 import type { MaskCounts } from "../../metrics/maskCounts.ts"
 import { parseJson } from "../../util/json.ts"
 import { findEnvelopeSchema, toConnectType } from "./fields/connectSchema.ts"
+import { findEnvelopeType } from "./fields/envelope.ts"
 import { makeHash } from "./fields/hashes.ts"
 import { readJson } from "./fields/jsonReader.ts"
-import { InvalidJson } from "./fields/jsonScanner.ts"
+import { InvalidJson, skipByteOrderMark } from "./fields/jsonScanner.ts"
 import type { JsonType } from "./fields/jsonType.ts"
 import { parseKeptPath, parsePath, type Treatment } from "./fields/paths.ts"
 import { FieldRules } from "./fields/rules.ts"
@@ -25,7 +26,7 @@ const SIGNS_OF_SCHEMA = [`schema"`, "\\u006", "\\u007"].map((text) => Buffer.fro
 /** The schema may follow the payload, so it is read beforehand. */
 const readType = (value: Buffer, start: number): JsonType | null =>
   SIGNS_OF_SCHEMA.some((sign) => value.includes(sign))
-    ? toConnectType(findEnvelopeSchema(parseJson(value.toString("utf8", start))))
+    ? toConnectType(findEnvelopeSchema(parseJson(value.toString("utf8", skipByteOrderMark(value, start)))))
     : null
 
 const SCHEMA_ID_HINT = "is not valid JSON. If it is JSON after a schema id, set schema.id.prefix: true"
@@ -48,8 +49,8 @@ export const makeMaskJson = (parameters: Parameters, transform: string, counts: 
     // No JSON starts with a zero byte.
     const start = value[0] === 0 ? ID_PREFIX_BYTES : 0
     if (start > 0 && !allowsSchemaId) throw new InvalidJson(SCHEMA_ID_HINT)
-    // Only a hash depends on the declared type.
-    return readJson(rules, value, start, treatment === "hash" ? readType(value, start) : null)
+    const type = treatment === "hash" ? readType(value, start) : treatment === "blank" ? findEnvelopeType(value) : null
+    return readJson(rules, value, start, type)
   })
   return (record) =>
     record.value === null ? record : withContent(record, record.key, maskValue(record, record.value), record.headers)

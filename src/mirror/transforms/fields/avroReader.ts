@@ -4,6 +4,7 @@ import { Cursor, decodeVarint, encodeVarint, fromZigZag, toZigZag } from "./bina
 import type { PathState, PathStep, Treatment } from "./paths.ts"
 import { chooseForKey, type FieldRules, type ValueForm } from "./rules.ts"
 import { splicer } from "./splicer.ts"
+import { ANY_NAME, trail } from "./trail.ts"
 import { isRangeEqual } from "./wireFormat.ts"
 
 const cursor = new Cursor("Avro")
@@ -15,6 +16,7 @@ const ONE_ENTRY = encodeVarint(toZigZag(1))
 export const readBranch = (from: Cursor, declared: AvroType): AvroType => {
   let type = declared
   while (type.kind === "union") {
+    from.branchAt = from.at
     type = type.children[from.readZigZag()] ?? from.reject("a union has no such branch")
   }
   return type
@@ -116,21 +118,25 @@ const treatPlain = (rules: FieldRules, type: AvroType, treatment: Treatment): vo
     const isBlank = isRangeEqual(bytes, from, to, blank)
     return rules.onValue(decodePlain(type, bytes, contentAt, to), contentAt, to, isBlank)
   }
-  if (treatment === "hash" && encodeHash === null) rules.onUnhashable()
+  if (treatment === "hash" && encodeHash === null && !(type.isUsuallyBlank && isRangeEqual(bytes, from, to, blank))) {
+    rules.onUnhashable()
+  }
   if (treatment !== "hash" || encodeHash === null) return splicer.replace(from, to, blank)
   const isBytes = kind === "string" || kind === "bytes" || kind === "fixed"
   const digest = isBytes
     ? rules.hash(bytes.subarray(contentAt, to))
     : rules.hashNumber(decodePlain(type, bytes, contentAt, to), type.is32Bit)
+  rules.reportHash(type.hashKind)
   splicer.replace(from, to, encodeHash(digest))
 }
 
 const readRecord = (rules: FieldRules, type: AvroType, outer: Treatment, paths: PathState | null, depth: number) => {
-  const { children } = type
-  const steps = paths === null ? null : paths.findFields(type.names).all
+  const { children, names } = type
+  const steps = paths === null ? null : paths.findFields(names).all
   for (let n = 0; n < children.length; n++) {
     const step = steps === null ? null : steps[n] ?? null
     const field = readBranch(cursor, children[n] as AvroType)
+    trail.enter(depth, names[n] as string)
     readValue(rules, field, choose(rules, outer, step, field), step === null ? null : step.inner, depth + 1)
   }
 }
@@ -147,6 +153,7 @@ const readArray = (rules: FieldRules, type: AvroType, outer: Treatment, paths: P
     if (hasSize) splicer.replace(headerAt, cursor.at, encodeVarint(toZigZag(count)))
     for (; count > 0 && !declared.isEmpty; count--) {
       const item = readBranch(cursor, declared)
+      trail.enter(depth, null)
       readValue(rules, item, choose(rules, outer, step, item), paths, depth + 1)
     }
   }
@@ -181,6 +188,7 @@ const readMap = (rules: FieldRules, type: AvroType, outer: Treatment, paths: Pat
         splicer.replace(entryAt, keyEnd, encodeVarint(toZigZag(digest.length)))
         splicer.write(digest)
       }
+      trail.enter(depth, step === null ? ANY_NAME : key)
       readValue(rules, value, treatment, step === null ? null : step.inner, depth + 1)
     }
   }
@@ -194,6 +202,14 @@ const readValue = (
   paths: PathState | null,
   depth: number
 ): void => {
+  if (type.unknownName !== null && (treatment === "blank" || treatment === "hash")) {
+    rules.reportUnknownType(type.unknownName)
+    if (treatment === "blank" && type.nullBranch !== null) {
+      const { branchAt } = cursor
+      skipValue(type, depth)
+      return splicer.replace(branchAt, cursor.at, type.nullBranch)
+    }
+  }
   if (!isContainer(type)) return treatPlain(rules, type, treatment)
   if (paths === null && (treatment === "copy" || type.isEmpty)) return skipValue(type, depth)
   cursor.checkDepth(depth)
@@ -210,13 +226,16 @@ const readValue = (
 const readRawBytes = (rules: FieldRules, treatment: Treatment, bytes: Buffer, start: number): void => {
   const { length } = bytes
   if (treatment === "report") rules.onValue(bytes.toString("base64", start), start, length, false)
-  else if (treatment === "hash") splicer.replace(start, length, Buffer.from(rules.hash(bytes.subarray(start)), "hex"))
-  else if (treatment !== "copy") splicer.replace(start, length, Buffer.of(0))
+  else if (treatment === "hash") {
+    rules.reportHash("bytes")
+    splicer.replace(start, length, Buffer.from(rules.hash(bytes.subarray(start)), "hex"))
+  } else if (treatment !== "copy") splicer.replace(start, length, Buffer.of(0))
 }
 
 /** Reads the bytes from `start` on, and returns all of them with the rules applied. Throws UnreadableDocument. */
 export const readAvro = (rules: FieldRules, bytes: Buffer, start: number, declared: AvroType): Buffer => {
   splicer.begin(bytes)
+  trail.enter(0, null)
   if (declared.kind === "bytes") {
     readRawBytes(rules, rules.inherit(rules.whole), bytes, start)
     return splicer.finish()

@@ -4,8 +4,9 @@
  */
 import { isObject, parseJson } from "../../../util/json.ts"
 import { encodeFixed, encodeVarint, toZigZag } from "./binary.ts"
-import { fitNumber, isInt32, LOGICAL_RANGES } from "./connectSchema.ts"
-import { fitDigits, NIL_UUID, toHashNumber, toUuid } from "./hashes.ts"
+import { findNumberKind, fitNumber, isInt32 } from "./connectSchema.ts"
+import { fitDigits, type HashKind, toDecimalKind, toHashNumber } from "./hashes.ts"
+import { findNamedType, isTypeName, type NamedType, UUID } from "./namedTypes.ts"
 import type { SchemaText } from "./schemaText.ts"
 import { UnusableSchema } from "./unreadable.ts"
 
@@ -29,6 +30,13 @@ export interface AvroType {
   readonly is32Bit: boolean
   /** Encodes a hash. Null if the type has so few values that it is blanked instead. */
   readonly encodeHash: ((digest: string) => Buffer) | null
+  readonly hashKind: HashKind
+  /** As in NamedType. */
+  readonly isUsuallyBlank: boolean
+  /** Its name, if the table of named types lacks that. */
+  readonly unknownName: string | null
+  /** For such a type in a union with null: the index of that branch, which is its blank. */
+  readonly nullBranch: Buffer | null
 }
 
 type Attributes = Readonly<Record<string, unknown>>
@@ -45,12 +53,72 @@ const makeType = (kind: AvroKind, members: Partial<AvroType> = {}): AvroType => 
   isEmpty: members.isEmpty ?? false,
   blank: members.blank ?? ZERO,
   is32Bit: members.is32Bit ?? false,
-  encodeHash: members.encodeHash ?? null
+  encodeHash: members.encodeHash ?? null,
+  hashKind: members.hashKind ?? kind,
+  isUsuallyBlank: members.isUsuallyBlank ?? false,
+  unknownName: members.unknownName ?? null,
+  nullBranch: members.nullBranch ?? null
 })
+
+const changeType = (type: AvroType, changes: Partial<AvroType>): AvroType =>
+  makeType(type.kind, { ...type, ...changes })
 
 const withLength = (bytes: Buffer): Buffer => Buffer.concat([encodeVarint(toZigZag(bytes.length)), bytes])
 
 const encodeString = (text: string): Buffer => withLength(Buffer.from(text))
+
+/** Null unless the constant is a value of the type. A schema has bytes as a string. */
+const encodeConstant = ({ kind }: AvroType, value: unknown): Buffer | null => {
+  if (typeof value === "string" && kind === "string") return encodeString(value)
+  if (typeof value === "string" && kind === "bytes") return withLength(Buffer.from(value, "latin1"))
+  if (Buffer.isBuffer(value) && kind === "bytes") return withLength(value)
+  if (typeof value !== "number") return null
+  if (kind === "double") return encodeFixed(8, (bytes) => bytes.writeDoubleLE(value))
+  return (kind === "int" || kind === "long") && Number.isSafeInteger(value) ? encodeVarint(toZigZag(value)) : null
+}
+
+const applyNamedType = (type: AvroType, named: NamedType): AvroType => {
+  const { hash, isUsuallyBlank = false } = named
+  if (type.kind === "union") {
+    return changeType(type, { children: type.children.map((one) => applyNamedType(one, named)) })
+  }
+  if (type.kind === "record") return type
+  const blanked = changeType(type, { blank: encodeConstant(type, named.blank) ?? type.blank, isUsuallyBlank })
+  if (hash === null) return changeType(blanked, { encodeHash: null })
+  if (hash === undefined || type.kind !== "string") return blanked
+  return changeType(blanked, { hashKind: hash.kind, encodeHash: (digest) => encodeString(hash.write(digest)) })
+}
+
+/** Those of Avro's specification, which the functions below handle. */
+const LOGICAL_TYPE = /^((big-)?decimal|uuid|date|duration|(time|(local-)?timestamp)-(millis|micros|nanos))$/
+
+/** Applies the names in the attributes of a type that is no container. */
+const applyNames = (type: AvroType, attributes: Attributes): AvroType => {
+  const { "connect.name": name, logicalType } = attributes
+  if (logicalType === "uuid" && type.kind === "string") return applyNamedType(type, UUID)
+  const named = findNamedType(name, attributes["connect.parameters"])
+  if (named !== null) return applyNamedType(type, named)
+  const unknownName = logicalType ?? name
+  const isUnknown = typeof unknownName === "string" && !LOGICAL_TYPE.test(unknownName) && !type.isEmpty
+  return isUnknown ? changeType(type, { unknownName }) : type
+}
+
+const findUnknownName = (name: unknown): string | null => isTypeName(name) && findNamedType(name) === null ? name : null
+
+/** Nothing says which values a type with an unknown name has, except that null and the field's default are among them. */
+const makeUnion = (branches: ReadonlyArray<AvroType>): AvroType => {
+  const index = branches.findIndex(({ kind }) => kind === "null")
+  const withNull = (branch: AvroType): AvroType =>
+    branch.unknownName === null || index < 0
+      ? branch
+      : changeType(branch, { nullBranch: encodeVarint(toZigZag(index)) })
+  return makeType("union", { children: branches.map(withNull) })
+}
+
+const applyDefault = (type: AvroType, value: unknown): AvroType =>
+  type.unknownName === null || type.kind === "record"
+    ? type
+    : changeType(type, { blank: encodeConstant(type, value) ?? type.blank })
 
 const AS_CONNECT_TYPES: ReadonlyMap<unknown, string> = new Map([
   ["date", "org.apache.kafka.connect.data.Date"],
@@ -63,19 +131,25 @@ const AS_CONNECT_TYPES: ReadonlyMap<unknown, string> = new Map([
 /** A hash gets the same range as in Connect's JSON, so that both formats join. */
 const makeInteger = (kind: "int" | "long", attributes: Attributes): AvroType => {
   const logical = [AS_CONNECT_TYPES.get(attributes["logicalType"]), attributes["connect.name"]]
-  const name = logical.find((one) => LOGICAL_RANGES.has(one))
+  const name = logical.find((one) => findNamedType(one)?.range !== undefined)
   const declared = { name, type: attributes["connect.type"] ?? (kind === "int" ? "int32" : "int64") }
   return makeType(kind, {
     is32Bit: isInt32(declared),
+    hashKind: findNumberKind(declared),
     encodeHash: (digest) => encodeVarint(toZigZag(Number(fitNumber(toHashNumber(digest), declared))))
   })
 }
 
 const DECIMAL_BYTES = 8
 
+const readPrecision = ({ precision }: Attributes): number => Number(precision) || Infinity
+
+const findBytesKind = (attributes: Attributes, usual: HashKind): HashKind =>
+  attributes["logicalType"] === "decimal" ? toDecimalKind(readPrecision(attributes)) : usual
+
 /** In two's complement, with the highest byte first. */
-const encodeDecimal = (digest: string, { precision }: Attributes, size: number): Buffer => {
-  const unscaled = BigInt(fitDigits(toHashNumber(digest), Number(precision) || Infinity))
+const encodeDecimal = (digest: string, attributes: Attributes, size: number): Buffer => {
+  const unscaled = BigInt(fitDigits(toHashNumber(digest), readPrecision(attributes)))
   const bytes = encodeFixed(
     Math.max(size, DECIMAL_BYTES),
     (all) => all.writeBigInt64BE(unscaled, all.length - DECIMAL_BYTES)
@@ -92,19 +166,30 @@ const makeBytes = (attributes: Attributes): AvroType => {
   const encode = (digest: string): Buffer =>
     logicalType === "decimal" ? encodeDecimal(digest, attributes, DECIMAL_BYTES) : Buffer.from(digest, "hex")
   // No bytes at all would not be a valid decimal.
-  return makeType("bytes", { blank: withLength(ZERO), encodeHash: (digest) => withLength(encode(digest)) })
+  return makeType("bytes", {
+    blank: withLength(ZERO),
+    hashKind: findBytesKind(attributes, "bytes"),
+    encodeHash: (digest) => withLength(encode(digest))
+  })
 }
+
+const DURATION_BYTES = 12
 
 const makeFixed = (attributes: Attributes): AvroType => {
   const size = Number(attributes["size"])
   if (!Number.isInteger(size) || size < 0 || size > MAX_FIXED_BYTES) {
     throw new UnusableSchema(`has a fixed whose size is not from 0 to ${MAX_FIXED_BYTES}`)
   }
-  const encodeHash = (digest: string): Buffer =>
-    attributes["logicalType"] === "decimal"
-      ? encodeDecimal(digest, attributes, size)
-      : Buffer.alloc(size, digest, "hex")
-  return makeType("fixed", { size, isEmpty: size === 0, blank: Buffer.alloc(size), encodeHash })
+  const { logicalType } = attributes
+  const isDuration = logicalType === "duration" && size === DURATION_BYTES
+  const encodeHash = (digest: string): Buffer => {
+    if (logicalType === "decimal") return encodeDecimal(digest, attributes, size)
+    const bytes = Buffer.alloc(size, digest, "hex")
+    // Readers cannot hold so many months and days, so only the milliseconds remain.
+    return isDuration ? bytes.fill(0, 0, 8) : bytes
+  }
+  const hashKind = findBytesKind(attributes, isDuration ? "duration" : `${size} bytes`)
+  return makeType("fixed", { size, isEmpty: size === 0, blank: Buffer.alloc(size), encodeHash, hashKind })
 }
 
 const makePrimitive = (kind: typeof PRIMITIVES[number], attributes: Attributes): AvroType => {
@@ -124,14 +209,13 @@ const makePrimitive = (kind: typeof PRIMITIVES[number], attributes: Attributes):
     case "double":
       return makeType(kind, {
         blank: Buffer.alloc(8),
+        hashKind: "64-bit",
         encodeHash: (digest) => encodeFixed(8, (bytes) => bytes.writeDoubleLE(toHashNumber(digest)))
       })
     case "bytes":
       return makeBytes(attributes)
     case "string":
-      return attributes["logicalType"] === "uuid"
-        ? makeType(kind, { blank: encodeString(NIL_UUID), encodeHash: (digest) => encodeString(toUuid(digest)) })
-        : makeType(kind, { encodeHash: encodeString })
+      return makeType(kind, { encodeHash: encodeString })
   }
 }
 
@@ -150,15 +234,18 @@ class AvroParser {
   parse(schema: unknown, namespace: string, depth: number): AvroType {
     if (depth > MAX_SCHEMA_DEPTH) throw new UnusableSchema(`is nested deeper than ${MAX_SCHEMA_DEPTH} levels`)
     const parseInner = (inner: unknown): AvroType => this.parse(inner, namespace, depth + 1)
-    if (Array.isArray(schema)) return makeType("union", { children: schema.map(parseInner) })
+    if (Array.isArray(schema)) return makeUnion(schema.map(parseInner))
     const attributes = isObject(schema) ? schema : { type: schema }
     const { type } = attributes
     if (isObject(type)) return parseInner(type)
     const primitive = PRIMITIVES.find((kind) => kind === type)
-    if (primitive !== undefined) return makePrimitive(primitive, attributes)
+    if (primitive !== undefined) return applyNames(makePrimitive(primitive, attributes), attributes)
     switch (type) {
       case "array":
-        return makeType(type, { children: [parseInner(attributes["items"])] })
+        return makeType(type, {
+          children: [parseInner(attributes["items"])],
+          unknownName: findUnknownName(attributes["connect.name"])
+        })
       case "map":
         return makeType(type, { children: [parseInner(attributes["values"])] })
       case "fixed":
@@ -184,12 +271,22 @@ class AvroParser {
   }
 
   #parseRecord(attributes: Attributes, outerNamespace: string, depth: number): AvroType {
+    const fullName = findFullName(attributes, outerNamespace)
+    const typeName = attributes["connect.name"] ?? fullName
     // It is defined before its fields, which may refer to it.
-    const record = this.#define(attributes, outerNamespace, makeType("record"))
-    const namespace = findFullName(attributes, outerNamespace).split(".").slice(0, -1).join(".")
+    const record = this.#define(
+      attributes,
+      outerNamespace,
+      makeType("record", { unknownName: findUnknownName(typeName) })
+    )
+    const namespace = fullName.split(".").slice(0, -1).join(".")
+    const members = findNamedType(typeName)?.members
     for (const field of requireList(attributes, "fields").filter(isObject)) {
-      record.names.push(String(field["name"]))
-      record.children.push(this.parse(field["type"], namespace, depth + 1))
+      const name = String(field["name"])
+      const type = applyDefault(this.parse(field["type"], namespace, depth + 1), field["default"])
+      const named = members?.get(name)
+      record.names.push(name)
+      record.children.push(named === undefined ? type : applyNamedType(type, named))
     }
     record.isEmpty = record.children.every(({ isEmpty }) => isEmpty)
     return record

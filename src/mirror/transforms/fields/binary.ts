@@ -11,6 +11,8 @@ const NO_BYTES: Buffer = Buffer.alloc(0)
 export class Cursor {
   bytes = NO_BYTES
   at = 0
+  /** In Avro, where the index of the last union's branch starts. */
+  branchAt = 0
   readonly #format: string
 
   constructor(format: string) {

@@ -2,11 +2,11 @@
  * The schema in an envelope of Kafka Connect's JsonConverter, `{"schema": ..., "payload": ...}`. A mask needs it to write a hash
  * that a field's declared type can hold. The schema is part of a record, so nothing here relies on its shape.
  */
-import { isObject, parseJson } from "../../../util/json.ts"
-import { fitDigits, toHashNumber } from "./hashes.ts"
-import { JSON_BYTES, skipValue } from "./jsonScanner.ts"
-import type { JsonType } from "./jsonType.ts"
-import { hasBytesAt } from "./wireFormat.ts"
+import { isObject } from "../../../util/json.ts"
+import { fitDigits, type HashKind, toDecimalKind, toHashNumber } from "./hashes.ts"
+import { JSON_BYTES } from "./jsonScanner.ts"
+import type { FittedHash, JsonType, UnknownType } from "./jsonType.ts"
+import { findNamedType, isTypeName, type NamedType } from "./namedTypes.ts"
 
 /** Null for a value without a declared type. */
 export type ConnectSchema = Readonly<Record<string, unknown>> | null
@@ -46,27 +46,13 @@ export const findMemberSchema = (schema: ConnectSchema, name: string, isElement:
   return Array.isArray(fields) ? findField(fields, name) : null
 }
 
-const DAY_MS = 86_400_000
-/** From 1970 to the end of 9999, where the dates of most databases end. */
-const DAYS = 2_932_897
-
-/** The number of values of each logical type of Connect and Debezium that has fewer than its integer type. */
-export const LOGICAL_RANGES: ReadonlyMap<unknown, number> = new Map([
-  ["org.apache.kafka.connect.data.Date", DAYS],
-  ["org.apache.kafka.connect.data.Time", DAY_MS],
-  ["org.apache.kafka.connect.data.Timestamp", DAYS * DAY_MS],
-  ["io.debezium.time.Date", DAYS],
-  ["io.debezium.time.Time", DAY_MS],
-  ["io.debezium.time.MicroTime", DAY_MS * 1_000],
-  ["io.debezium.time.NanoTime", DAY_MS * 1_000_000],
-  ["io.debezium.time.Timestamp", DAYS * DAY_MS]
-])
+const findRange = (schema: ConnectSchema): number | undefined => findNamedType(schema?.["name"])?.range
 
 const INTEGER_BITS: ReadonlyMap<unknown, number> = new Map([["int8", 8], ["int16", 16], ["int32", 32]])
 
 /** True if the type has all values of 32 bits, and no others. */
 export const isInt32 = (schema: ConnectSchema): boolean =>
-  schema?.["type"] === "int32" && !LOGICAL_RANGES.has(schema["name"])
+  schema?.["type"] === "int32" && findRange(schema) === undefined
 
 const DECIMAL = "org.apache.kafka.connect.data.Decimal"
 
@@ -75,14 +61,23 @@ const readParameter = (schema: ConnectSchema, name: string): number | null => {
   return Number.isSafeInteger(value) ? value : null
 }
 
-const toUnscaled = (hash: number, schema: ConnectSchema): number =>
-  fitDigits(hash, readParameter(schema, "connect.decimal.precision") ?? Infinity)
+const readPrecision = (schema: ConnectSchema): number => readParameter(schema, "connect.decimal.precision") ?? Infinity
+
+const toUnscaled = (hash: number, schema: ConnectSchema): number => fitDigits(hash, readPrecision(schema))
+
+/** The kind of what `fitNumber` returns. */
+export const findNumberKind = (schema: NonNullable<ConnectSchema>): HashKind => {
+  if (schema["name"] === DECIMAL) return toDecimalKind(readPrecision(schema))
+  const range = findRange(schema)
+  if (range !== undefined) return `integer from 0 to ${range - 1}`
+  return schema["type"] === "float" ? "float" : `${INTEGER_BITS.get(schema["type"]) ?? 64}-bit`
+}
 
 /** Reduces a hash, which is a safe integer from 0, to a JSON number of the declared type. */
 export const fitNumber = (hash: number, schema: ConnectSchema): string => {
   if (schema === null) return String(hash)
   if (schema["name"] === DECIMAL) return `${toUnscaled(hash, schema)}e${-(readParameter(schema, "scale") ?? 0)}`
-  const range = LOGICAL_RANGES.get(schema["name"])
+  const range = findRange(schema)
   if (range !== undefined) return String(hash % range)
   const bits = INTEGER_BITS.get(schema["type"])
   // The low bits are also what JsonConverter reads from a number that is too large.
@@ -97,22 +92,47 @@ export const fitDecimalString = (hash: number, schema: ConnectSchema): string | 
   return bytes.toString("base64")
 }
 
+const toJson = (value: unknown): Buffer =>
+  Buffer.from(JSON.stringify(Buffer.isBuffer(value) ? value.toString("base64") : value))
+
 class ConnectType implements JsonType {
   readonly minItems = 0
   readonly is32Bit: boolean
+  readonly isUsuallyBlank: boolean
+  readonly unknown: UnknownType | null = null
   readonly #schema: NonNullable<ConnectSchema>
+  readonly #named: NamedType | null
+  readonly #numberKind: HashKind
+  readonly #blank: Buffer | null = null
+  /** The types of its members and elements, by their schemas. */
+  #inner: Map<object, JsonType> | undefined
+  #entry: JsonType | null = null
 
-  constructor(schema: NonNullable<ConnectSchema>) {
+  /** `asMember` is what the struct that has this field says about it. */
+  constructor(schema: NonNullable<ConnectSchema>, asMember?: NamedType) {
+    const { default: usual, name, optional, parameters, type } = schema
     this.#schema = schema
+    this.#named = asMember ?? findNamedType(name, parameters)
+    this.#numberKind = findNumberKind(schema)
     this.is32Bit = isInt32(schema)
+    this.isUsuallyBlank = this.#named?.isUsuallyBlank === true
+    if (this.#named?.blank !== undefined) this.#blank = toJson(this.#named.blank)
+    const isContainer = type === "struct" || type === "array" || type === "map"
+    if (this.#named === null && typeof name === "string" && (!isContainer || isTypeName(name))) {
+      const fallback = optional === true ? null : usual ?? undefined
+      this.#blank = fallback === undefined ? null : toJson(fallback)
+      this.unknown = { name, hasBlank: fallback !== undefined }
+    }
   }
 
   findMember(name: string): JsonType | null {
-    return toConnectType(findMemberSchema(this.#schema, name, false))
+    return this.#toType(findMemberSchema(this.#schema, name, false), name)
   }
 
   findElement(index: number): JsonType | null {
-    return toConnectType(findMemberSchema(this.#schema, String(index), true))
+    const schema = findMemberSchema(this.#schema, String(index), true)
+    // The schema of a map's entry is a new object each time.
+    return this.#schema["type"] === "map" ? this.#entry ??= toConnectType(schema) : this.#toType(schema, "")
   }
 
   declares(name: string): boolean {
@@ -120,33 +140,35 @@ class ConnectType implements JsonType {
     return Array.isArray(fields) && findField(fields, name) !== null
   }
 
-  findBlank(): null {
-    return null
+  findBlank(first: number): Buffer | null {
+    return first === JSON_BYTES.OPEN_ARRAY && this.unknown === null ? null : this.#blank
   }
 
-  hashNumber(digest: string): string {
-    return fitNumber(toHashNumber(digest), this.#schema)
+  hashNumber(digest: string): FittedHash | null {
+    if (this.#named?.hash === null) return null
+    return { kind: this.#numberKind, json: fitNumber(toHashNumber(digest), this.#schema) }
   }
 
-  hashString(digest: string): string {
-    return fitDecimalString(toHashNumber(digest), this.#schema) ?? digest
+  hashString(digest: string): FittedHash | null {
+    const hash = this.#named?.hash
+    if (hash === null) return null
+    if (hash !== undefined) return { kind: hash.kind, json: JSON.stringify(hash.write(digest)) }
+    const decimal = fitDecimalString(toHashNumber(digest), this.#schema)
+    // The other formats hash a decimal's bytes, and this hashes their base64.
+    if (decimal !== null) return { kind: `${this.#numberKind} in base64`, json: `"${decimal}"` }
+    return { kind: this.#schema["type"] === "bytes" ? "bytes in base64" : "string", json: `"${digest}"` }
+  }
+
+  #toType(schema: ConnectSchema, name: string): JsonType | null {
+    if (schema === null) return null
+    this.#inner ??= new Map()
+    return this.#inner.get(schema) ??
+      this.#inner.getOrInsert(schema, new ConnectType(schema, this.#named?.members?.get(name)))
   }
 }
 
 export const toConnectType = (schema: ConnectSchema): JsonType | null => schema && new ConnectType(schema)
 
-const ENVELOPE_START = Buffer.from(`{"schema":`)
-const MAX_KNOWN_SCHEMA_BYTES = 64 * 1024
-/** A topic's records repeat their schema, and comparing its bytes costs far less than parsing them. */
-let lastEnvelope: { readonly start: Buffer; readonly type: JsonType } | null = null
-
-/** The type of a document that starts as JsonConverter writes an envelope, or null. Throws InvalidJson. */
-export const findEnvelopeType = (bytes: Buffer): JsonType | null => {
-  if (!hasBytesAt(bytes, 0, ENVELOPE_START) || bytes[ENVELOPE_START.length] !== JSON_BYTES.OPEN_OBJECT) return null
-  if (lastEnvelope?.start.equals(bytes.subarray(0, lastEnvelope.start.length)) === true) return lastEnvelope.type
-  const end = skipValue(bytes, ENVELOPE_START.length)
-  const schema = toSchema(parseJson(bytes.toString("utf8", ENVELOPE_START.length, end)))
-  const type = new ConnectType({ fields: [{ field: "schema" }, { ...schema, field: "payload" }] })
-  if (end <= MAX_KNOWN_SCHEMA_BYTES) lastEnvelope = { start: Buffer.from(bytes.subarray(0, end)), type }
-  return type
-}
+/** The type of an envelope whose member `schema` has this value. */
+export const toEnvelopeType = (schema: unknown): JsonType =>
+  new ConnectType({ fields: [{ field: "schema" }, { ...toSchema(schema), field: "payload" }] })

@@ -3,9 +3,10 @@ import type { Rec } from "../../../kafka/wire/batch/records.ts"
 import { readAvro } from "./avroReader.ts"
 import type { AvroType } from "./avroSchema.ts"
 import { Cursor } from "./binary.ts"
-import { findEnvelopeType } from "./connectSchema.ts"
+import { findEnvelopeType } from "./envelope.ts"
 import { readJson } from "./jsonReader.ts"
 import type { JsonType } from "./jsonType.ts"
+import { rejectOtherFormats } from "./otherFormats.ts"
 import { readMessageIndexes, readProtobuf } from "./protobufReader.ts"
 import type { ProtobufMessage } from "./protobufSchema.ts"
 import type { FieldRules } from "./rules.ts"
@@ -66,7 +67,10 @@ export const findDocument = (
   const header = record.headers.length === 0 ? -1 : findPrefixHeader(record.headers, part)
   const prefixed = header < 0 ? bytes : record.headers[header]?.value as Buffer
   let end = measurePrefix(prefixed, 0, prefixed.length, header >= 0)
-  if (end === 0) return { format: "json", type: findEnvelopeType(bytes), bytes, start: 0, header }
+  if (end === 0) {
+    rejectOtherFormats(bytes, record.headers, part)
+    return { format: "json", type: findEnvelopeType(bytes), bytes, start: 0, header }
+  }
   if (schemas === null) {
     throw new UnreadableDocument(
       "has a schema id, but the source cluster has no schema.registry.url. Set that in the file"

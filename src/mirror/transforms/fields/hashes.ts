@@ -4,6 +4,12 @@ import { createHash, createHmac, createSecretKey, hkdfSync } from "node:crypto"
 /** Returns 64 hexadecimal digits. */
 export type Hash = (data: string | Buffer) => string
 
+/**
+ * Names the form that a field's type gives its hash, such as "string", "uuid", "bytes", "32-bit" or "64-bit". The hashes of one value
+ * are equal only in fields of one kind.
+ */
+export type HashKind = string
+
 export const makeHash = (secret: string): Hash => {
   const key = createSecretKey(Buffer.from(secret))
   return (data) => createHmac("sha256", key).update(data).digest("hex")
@@ -42,9 +48,12 @@ export const makePermutation = (secret: string): Permutation => {
 /** A double holds this many digits exactly. */
 const MAX_DECIMAL_DIGITS = 15
 
+const countDigits = (precision: number): number => Math.max(1, Math.min(precision, MAX_DECIMAL_DIGITS))
+
+export const toDecimalKind = (precision: number): HashKind => `decimal of ${countDigits(precision)} digits`
+
 /** Reduces a hash to the unscaled value of a decimal with this precision. */
-export const fitDigits = (hash: number, precision: number): number =>
-  hash % 10 ** Math.max(1, Math.min(precision, MAX_DECIMAL_DIGITS))
+export const fitDigits = (hash: number, precision: number): number => hash % 10 ** countDigits(precision)
 
 export const NIL_UUID = "00000000-0000-0000-0000-000000000000"
 

@@ -14,15 +14,17 @@ import {
   JSON_BYTES,
   opensContainer,
   rejectJson,
+  skipByteOrderMark,
   skipColon,
   skipSpace,
   skipString,
   skipValue
 } from "./jsonScanner.ts"
-import type { JsonType } from "./jsonType.ts"
+import type { FittedHash, JsonType } from "./jsonType.ts"
 import type { PathState, PathStep, Treatment } from "./paths.ts"
-import { chooseForKey, type FieldRules, type ValueForm } from "./rules.ts"
+import { chooseForKey, type FieldRules, NO_OBSERVER, type ValueForm } from "./rules.ts"
 import { splicer } from "./splicer.ts"
+import { ANY_NAME, trail } from "./trail.ts"
 import { isRangeEqual } from "./wireFormat.ts"
 
 const { BACKSLASH, CLOSE_ARRAY, COMMA, DOT, FALSE, NULL, OPEN_ARRAY, OPEN_OBJECT, QUOTE, TRUE } = JSON_BYTES
@@ -55,30 +57,54 @@ const BLANK_NULL = Buffer.from("null")
 const isLiteral = (first: number): boolean => first === NULL || first === TRUE || first === FALSE
 
 const findBlank = (first: number, type: JsonType | null): Buffer => {
-  if (first === OPEN_ARRAY) return BLANK_ARRAY
   if (first === NULL) return BLANK_NULL
-  return type?.findBlank(first) ?? (first === QUOTE ? BLANK_STRING : isLiteral(first) ? BLANK_BOOLEAN : BLANK_NUMBER)
+  const declared = type === null ? null : type.findBlank(first)
+  if (declared !== null) return declared
+  if (first === OPEN_ARRAY) return BLANK_ARRAY
+  return first === QUOTE ? BLANK_STRING : isLiteral(first) ? BLANK_BOOLEAN : BLANK_NUMBER
 }
 
 const readText = (bytes: Buffer, from: number, to: number): string =>
   bytes[from] === QUOTE ? decodeString(bytes, from, to) : bytes.toString("latin1", from, to)
 
 /** Returns null for a boolean or an enum, because a hash would not hide a value that has so few possibilities. */
-const findHash = (rules: FieldRules, bytes: Buffer, from: number, to: number, type: JsonType | null): string | null => {
+const findHash = (
+  rules: FieldRules,
+  bytes: Buffer,
+  from: number,
+  to: number,
+  type: JsonType | null
+): FittedHash | null => {
   const first = bytes[from] ?? 0
-  if (isLiteral(first)) return first === NULL ? "null" : null
+  if (isLiteral(first)) return null
   const text = readText(bytes, from, to)
-  if (first === QUOTE) return type === null ? rules.hash(text) : type.hashString(rules.hash(text))
-  return type === null ? String(toHashNumber(rules.hash(text))) : type.hashNumber(rules.hashNumber(text, type.is32Bit))
+  if (type !== null) {
+    return first === QUOTE ? type.hashString(rules.hash(text)) : type.hashNumber(rules.hashNumber(text, type.is32Bit))
+  }
+  const digest = rules.hash(text)
+  return first === QUOTE
+    ? { kind: "string", json: `"${digest}"` }
+    : { kind: "64-bit", json: String(toHashNumber(digest)) }
 }
 
 const hashValue = (rules: FieldRules, bytes: Buffer, from: number, to: number, type: JsonType | null): Buffer => {
   const first = bytes[from] ?? 0
+  if (first === NULL) return BLANK_NULL
   const hash = findHash(rules, bytes, from, to, type)
-  if (hash !== null) return Buffer.from(first === QUOTE ? `"${hash}"` : hash)
-  rules.onUnhashable()
-  return findBlank(first, type)
+  if (hash !== null) {
+    rules.reportHash(hash.kind)
+    return Buffer.from(hash.json)
+  }
+  const blank = findBlank(first, type)
+  if (type?.isUsuallyBlank !== true || !isRangeEqual(bytes, from, to, blank)) rules.onUnhashable()
+  return blank
 }
+
+/** A member's name that is data. It is no field, so its hash is not reported. */
+const treatName = (rules: FieldRules, treatment: Treatment, bytes: Buffer, from: number, to: number): void =>
+  treatment === "hash"
+    ? splicer.replace(from, to, Buffer.from(`"${rules.hash(decodeString(bytes, from, to))}"`))
+    : treatValue(rules, treatment, bytes, from, to, null)
 
 /** Applies a treatment to a value that is not entered. */
 const treatValue = (
@@ -102,8 +128,9 @@ const treatValue = (
 /** True if the value is a container whose members are treated one by one. A blank object keeps them, as a schema may require. */
 const isEntered = (treatment: Treatment, first: number, hasPaths: boolean, type: JsonType | null): boolean => {
   if (!opensContainer(first) || treatment === "omit" || treatment === "replace") return false
-  if (treatment === "blank") return first === OPEN_OBJECT || (type !== null && type.minItems > 0)
-  return treatment !== "copy" || hasPaths
+  if (treatment !== "blank") return treatment !== "copy" || hasPaths
+  if (type === null) return first === OPEN_OBJECT
+  return type.unknown?.hasBlank !== true && (first === OPEN_OBJECT || type.minItems > 0)
 }
 
 const findForm = (bytes: Buffer, at: number): ValueForm => {
@@ -185,12 +212,15 @@ const readContainer = (rules: FieldRules, bytes: Buffer, start: number, rootType
     let type: JsonType | null = null
     let ofName: Treatment = "copy"
     if (isArray) {
-      if (outerType !== null) type = outerType.findElement(index)
       if (outer === "blank" && index >= (outerType?.minItems ?? 0)) treatment = "omit"
+      else if (outerType !== null) type = outerType.findElement(index)
+      trail.enter(open.depth, null)
     } else if (treatment !== "copy" || inner !== null) {
       const name = outerType === null ? "" : decodeName(bytes, nameAt, nameEnd)
       if (outerType !== null) type = outerType.findMember(name)
-      if (rules.hidesUndeclared && outerType?.declares(name) !== true) ofName = chooseForKey(step, treatment)
+      const isDeclared = outerType !== null && outerType.declares(name)
+      trail.enter(open.depth, isDeclared ? name : step === null ? ANY_NAME : step.name)
+      if (rules.hidesUndeclared && !isDeclared) ofName = chooseForKey(step, treatment)
       if (ofName === "report" && outerType === null && USUAL_FIELD_NAME.test(decodeName(bytes, nameAt, nameEnd))) {
         ofName = "copy"
       }
@@ -200,9 +230,12 @@ const readContainer = (rules: FieldRules, bytes: Buffer, start: number, rootType
     if (treatment !== "omit") {
       if (index > 0 && !open.hasOutput) splicer.cut(memberAt, memberAt + 1)
       open.hasOutput = true
-      if (ofName !== "copy") treatValue(rules, ofName, bytes, nameAt, nameEnd, null)
+      if (ofName !== "copy") treatName(rules, ofName, bytes, nameAt, nameEnd)
     }
     const first = bytes[at] ?? 0
+    if (type !== null && type.unknown !== null && first !== NULL && (treatment === "blank" || treatment === "hash")) {
+      rules.reportUnknownType(type.unknown.name)
+    }
     if (!isEntered(treatment, first, inner !== null, type)) {
       const end = outer === "omit" && inner !== null && opensContainer(first) ? at : skipValue(bytes, at)
       if (treatment === "omit") {
@@ -222,10 +255,9 @@ const readContainer = (rules: FieldRules, bytes: Buffer, start: number, rootType
   }
 }
 
-/** Reads the bytes from `start` on, and returns all of them with the rules applied. Throws InvalidJson. */
-export const readJson = (rules: FieldRules, bytes: Buffer, start: number, type: JsonType | null): Buffer => {
-  if (!isUtf8(start === 0 ? bytes : bytes.subarray(start))) rejectJson()
+const applyRules = (rules: FieldRules, bytes: Buffer, start: number, type: JsonType | null): Buffer => {
   splicer.begin(bytes)
+  trail.enter(0, null)
   const at = skipSpace(bytes, start)
   if (opensContainer(bytes[at] ?? 0)) checkEnd(bytes, readContainer(rules, bytes, at, type))
   // A string could be a document that was encoded twice, and its fields would pass unmasked.
@@ -236,4 +268,22 @@ export const readJson = (rules: FieldRules, bytes: Buffer, start: number, type: 
     treatValue(rules, rules.whole, bytes, at, end, type)
   }
   return splicer.finish()
+}
+
+/** Reads the bytes from `from` on, and returns all of them with the rules applied. Throws UnreadableDocument. */
+export const readJson = (rules: FieldRules, bytes: Buffer, from: number, type: JsonType | null): Buffer => {
+  if (!isUtf8(from === 0 ? bytes : bytes.subarray(from))) rejectJson()
+  const start = skipByteOrderMark(bytes, from)
+  const copy = applyRules(rules, bytes, start, type)
+  if (type?.ensureFit === undefined) return copy
+  return type.ensureFit(bytes, copy, start, (exactType) => {
+    // The paths have been counted.
+    const { observer } = rules
+    rules.observer = NO_OBSERVER
+    try {
+      return applyRules(rules, bytes, start, exactType)
+    } finally {
+      rules.observer = observer
+    }
+  })
 }

@@ -55,6 +55,10 @@ const skipSomeSpace = (bytes: Buffer, from: number): number => {
 export const skipSpace = (bytes: Buffer, at: number): number =>
   byteAt(bytes, at) > SPACE ? at : skipSomeSpace(bytes, at)
 
+/** A document may start with a byte order mark, which Jackson and Python skip. */
+export const skipByteOrderMark = (bytes: Buffer, at: number): number =>
+  bytes[at] === 0xef && bytes[at + 1] === 0xbb && bytes[at + 2] === 0xbf ? at + 3 : at
+
 /** `at` is after the backslash. */
 const skipEscape = (bytes: Buffer, at: number): number => {
   if (bytes[at] !== LOWER_U) return ESCAPED.has(bytes[at]) ? at + 1 : rejectJson()

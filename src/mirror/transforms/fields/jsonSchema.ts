@@ -1,136 +1,205 @@
 /**
- * Reads what a JSON Schema says about the values that a mask replaces. It validates nothing, so it does not know which branch of a
- * `oneOf` a value has taken, and uses what any of them declares.
+ * Reads what a JSON Schema says about the values that a mask replaces.
+ *
+ * The reader does not know which branch of a `oneOf` a value has taken, so it first uses what any of them declares. That is exact for
+ * most schemas. Where it may not be, the copy is validated, and if it does not fit, made again with the branches of the original.
  */
 import { isObject, parseJson } from "../../../util/json.ts"
-import { fitNumber, isInt32 } from "./connectSchema.ts"
-import { NIL_UUID, toHashNumber } from "./hashes.ts"
+import { isInt32 } from "./connectSchema.ts"
 import { JSON_BYTES } from "./jsonScanner.ts"
-import type { JsonType } from "./jsonType.ts"
+import type { FittedHash, JsonType, UnknownType } from "./jsonType.ts"
+import { JsonValidator, type Violation } from "./jsonValidator.ts"
+import { findNamedType, isTypeName, type NamedType } from "./namedTypes.ts"
+import { type BlankKind, type Choice, PlainValues, toConnectSchema } from "./plainValues.ts"
 import type { SchemaText } from "./schemaText.ts"
-import { UnusableSchema } from "./unreadable.ts"
+import {
+  type Branch,
+  type Documents,
+  expandSchemas,
+  findElementSchema,
+  getOwn,
+  hasAnyKeyword,
+  type Keywords,
+  listDependencies,
+  listKeyword,
+  listNumbers,
+  type Subschema,
+  toList
+} from "./subschemas.ts"
+import { UnreadableDocument, UnusableSchema } from "./unreadable.ts"
 
-const { FALSE, QUOTE, TRUE } = JSON_BYTES
+const { FALSE, OPEN_ARRAY, QUOTE, TRUE } = JSON_BYTES
 
-type Keywords = Readonly<Record<string, unknown>>
+/** With these, whether one member or element fits depends on the others. */
+const CONDITIONS = ["if", "not", "const", "enum"]
+const OBJECT_CONDITIONS = [
+  ...CONDITIONS,
+  "dependencies",
+  "dependentRequired",
+  "dependentSchemas",
+  "minProperties",
+  "patternProperties",
+  "propertyNames"
+]
+const ARRAY_CONDITIONS = [...CONDITIONS, "contains"]
+const PLAIN_LIMITS = [
+  ...CONDITIONS,
+  "exclusiveMaximum",
+  "exclusiveMinimum",
+  "maximum",
+  "maxLength",
+  "minimum",
+  "minLength",
+  "multipleOf",
+  "pattern"
+]
+/** Of the elements of an array that get different blanks. */
+const MAX_VARIANTS = 100
 
-/** A schema, and the document in which its references are resolved. */
-interface Subschema {
-  readonly keywords: unknown
-  readonly document: unknown
+/** How a value's container has led to its type. */
+interface Origin {
+  /** False if its schemas come from branches of which only some apply. */
+  readonly isExact: boolean
+  readonly asMember?: NamedType | undefined
+  /** For the second attempt: the type of the first, and which blank to take. */
+  readonly preferred?: SchemaType | null
+  readonly variant?: number
 }
-
-interface Branch extends Subschema {
-  readonly keywords: Keywords
-}
-
-const getOwn = (object: unknown, name: string): unknown =>
-  isObject(object) && Object.hasOwn(object, name) ? object[name] : undefined
-
-const toList = (value: unknown): ReadonlyArray<unknown> => Array.isArray(value) ? value : []
-
-const BLANK_FORMATS: ReadonlyMap<unknown, string> = new Map([
-  ["date-time", "1970-01-01T00:00:00Z"],
-  ["date", "1970-01-01"],
-  ["time", "00:00:00Z"],
-  ["duration", "P0D"],
-  ["email", "blank@example.invalid"],
-  ["uri", "https://example.invalid"],
-  ["ipv4", "0.0.0.0"],
-  ["ipv6", "::"],
-  ["uuid", NIL_UUID]
-])
-const USUAL_BLANK_LENGTH = 4
-const MAX_BLANK_LENGTH = 10_000
 
 /** The types of one schema and its references. A recursive schema has a finite number of them. */
 class JsonTypes {
-  readonly #documents: ReadonlyMap<string, unknown>
-  readonly #ids = new Map<Keywords, number>()
-  readonly #types = new Map<string, JsonType>()
+  readonly documents: Documents
+  readonly validator: JsonValidator
+  /** Set while a document is masked, if its copy may not fit. */
+  needsCheck = false
+  readonly #ids = new Map<unknown, number>()
+  readonly #types = new Map<string, SchemaType>()
 
-  constructor(documents: ReadonlyMap<string, unknown>) {
-    this.#documents = documents
+  constructor(documents: Documents) {
+    this.documents = documents
+    this.validator = new JsonValidator(documents)
   }
 
   /** Null if none of the schemas says anything. */
-  find(schemas: ReadonlyArray<Subschema>): JsonType | null {
-    const branches = new Map<Keywords, Branch>()
-    const pending = [...schemas]
-    for (const { document, keywords } of pending) {
-      if (!isObject(keywords) || branches.has(keywords)) continue
-      branches.set(keywords, { document, keywords })
-      const parts = ["allOf", "anyOf", "oneOf"].flatMap((name) => toList(keywords[name]))
-      for (const part of [...parts, keywords["then"], keywords["else"]]) pending.push({ document, keywords: part })
-      if (typeof keywords["$ref"] === "string") pending.push(this.#resolve(keywords["$ref"], document))
-    }
-    if (branches.size === 0) return null
-    const key = String(Array.from(branches.keys(), (keywords) => this.#ids.getOrInsert(keywords, this.#ids.size)))
-    return this.#types.getOrInsertComputed(key, () => new SchemaType([...branches.values()], this))
+  find(schemas: ReadonlyArray<Subschema>, origin: Origin): SchemaType | null {
+    const roots = [
+      ...new Map(schemas.filter(({ keywords }) => isObject(keywords)).map((one) => [one.keywords, one])).values()
+    ]
+    if (roots.length === 0) return null
+    const { asMember, isExact, preferred, variant } = origin
+    const parts = [asMember, isExact, preferred, variant, ...roots.map(({ keywords }) => keywords)]
+    const key = String(parts.map((part) => this.#ids.getOrInsert(part, this.#ids.size)))
+    return this.#types.getOrInsertComputed(key, () => new SchemaType(roots, origin, this))
   }
 
-  #resolve(reference: string, current: unknown): Subschema {
-    const [address = "", pointer = ""] = reference.split("#")
-    const isNamed = ([name, document]: readonly [string, unknown]): boolean =>
-      getOwn(document, "$id") === address || `/${name}`.endsWith(`/${address}`)
-    const document = address === "" || getOwn(current, "$id") === address
-      ? current
-      : this.#documents.get(address) ?? this.#documents.entries().find(isNamed)?.[1]
-    const names = pointer.split("/").slice(1).map((name) => name.replaceAll("~1", "/").replaceAll("~0", "~"))
-    return { document, keywords: names.reduce(getOwn, document) }
+  /** True if a value of one of these types may take one of several branches. */
+  hasAlternatives(branches: ReadonlyArray<Branch>, ...types: ReadonlyArray<string>): boolean {
+    const admits = (schema: Subschema): boolean => {
+      const declared = listKeyword(expandSchemas(this.documents, [schema]), "type").flat()
+      return declared.length === 0 || types.some((type) => declared.includes(type))
+    }
+    return branches.some(({ document, keywords: { anyOf, oneOf } }) =>
+      [anyOf, oneOf].some((options) => toList(options).filter((keywords) => admits({ document, keywords })).length > 1)
+    )
   }
+}
+
+const selectInner = (branches: ReadonlyArray<Branch>, list: (keywords: Keywords) => ReadonlyArray<unknown>) =>
+  branches.flatMap(({ document, keywords }) => list(keywords).map((inner) => ({ document, keywords: inner })))
+
+const describeViolation = ({ keyword, path }: Violation): string => {
+  const where = path.length === 0 ? "" : ` at ${path.join(".")}`
+  return `has no masked form that fits its JSON Schema${where}, because of the keyword ${keyword}. ` +
+    "Blank that field by removing its path from the mask, or keep it together with the fields on which its schema depends"
 }
 
 class SchemaType implements JsonType {
   readonly minItems: number
   readonly is32Bit: boolean
+  readonly unknown: UnknownType | null = null
+  /** The fields of a named struct. */
+  readonly namedMembers: NamedType["members"]
+  readonly #roots: ReadonlyArray<Subschema>
   readonly #branches: ReadonlyArray<Branch>
   readonly #types: JsonTypes
+  readonly #isExact: boolean
+  readonly #isConditionalObject: boolean
+  readonly #isConditionalArray: boolean
+  readonly #hasUniqueItems: boolean
   readonly #declared: ReadonlySet<unknown>
   readonly #tupleLength: number
   /** By name or index. The key null has the type of all that are not declared. */
-  readonly #members = new Map<string | null, JsonType | null>()
-  readonly #elements = new Map<number, JsonType | null>()
-  /** What `enum` and `const` allow. */
-  readonly #constants: ReadonlyArray<unknown>
-  readonly #blankString: Buffer
-  readonly #blankNumber: Buffer
-  readonly #blankBoolean: Buffer
+  readonly #members = new Map<string | null, SchemaType | null>()
+  readonly #elements = new Map<number, SchemaType | null>()
+  readonly #plain: PlainValues
+  /** By a value's first byte. */
+  readonly #blanks: Array<Choice<Buffer> | undefined> = []
+  /** Null or the default, for a type with an unknown name. */
+  readonly #fallback: unknown
 
-  constructor(branches: ReadonlyArray<Branch>, types: JsonTypes) {
+  constructor(roots: ReadonlyArray<Subschema>, origin: Origin, types: JsonTypes) {
+    const branches = expandSchemas(types.documents, roots)
+    const list = (keyword: string) => listKeyword(branches, keyword)
+    this.#roots = roots
     this.#branches = branches
     this.#types = types
-    const names = this.#list("properties").filter(isObject).flatMap((properties) => Object.keys(properties))
-    this.#declared = new Set([...names, ...this.#list("required").flatMap(toList)])
-    this.#tupleLength = Math.max(
-      0,
-      ...[...this.#list("prefixItems"), ...this.#list("items")].map((one) => toList(one).length)
-    )
-    this.minItems = Math.max(0, ...this.#listNumbers("minItems"))
-    this.is32Bit = isInt32({ type: this.#list("connect.type")[0], name: this.#list("title")[0] })
-    this.#constants = [...this.#list("const"), ...this.#list("enum").flatMap(toList)]
-    const encode = (kind: string, usual: unknown) => Buffer.from(JSON.stringify(this.#findConstant(kind) ?? usual))
-    this.#blankString = encode("string", this.#chooseString())
-    this.#blankNumber = encode("number", this.#chooseNumber())
-    this.#blankBoolean = encode("boolean", false)
+    this.#isExact = origin.isExact
+    this.#isConditionalObject = hasAnyKeyword(branches, OBJECT_CONDITIONS) || types.hasAlternatives(branches, "object")
+    this.#isConditionalArray = hasAnyKeyword(branches, ARRAY_CONDITIONS) || types.hasAlternatives(branches, "array")
+    this.#hasUniqueItems = list("uniqueItems").includes(true)
+    const names = list("properties").filter(isObject).flatMap((properties) => Object.keys(properties))
+    this.#declared = new Set([...names, ...list("required").flatMap(toList)])
+    this.#tupleLength = Math.max(0, ...[...list("prefixItems"), ...list("items")].map((one) => toList(one).length))
+    this.minItems = Math.max(Math.min(1, list("contains").length), ...listNumbers(branches, "minItems"))
+    const declared = toConnectSchema(branches)
+    this.is32Bit = isInt32(declared)
+    const named = findNamedType(declared["name"])
+    this.namedMembers = named?.members
+
+    const isLimited = hasAnyKeyword(branches, PLAIN_LIMITS) ||
+      this.#isConditionalArray && list("type").includes("array") ||
+      types.hasAlternatives(branches, "string") || types.hasAlternatives(branches, "number", "integer")
+    const fitsRoot = (value: unknown) => (root: Subschema) => types.validator.accepts(root, value)
+    const accepts = (value: unknown): boolean =>
+      origin.isExact ? roots.every(fitsRoot(value)) : roots.some(fitsRoot(value))
+    this.#plain = new PlainValues({
+      branches,
+      accepts: isLimited || origin.preferred !== undefined ? accepts : null,
+      asMember: origin.asMember,
+      preferred: origin.preferred ? origin.preferred.#plain : null,
+      variant: origin.variant ?? 0
+    })
+    if (named === null && isTypeName(declared["name"])) {
+      this.#fallback = [null, ...list("default")].find(accepts)
+      this.unknown = { name: declared["name"], hasBlank: this.#fallback !== undefined }
+    }
   }
 
-  findMember(name: string): JsonType | null {
+  get isUsuallyBlank(): boolean {
+    return this.#plain.isUsuallyBlank
+  }
+
+  findMember(name: string): SchemaType | null {
+    if (this.#isConditionalObject) this.#types.needsCheck = true
     const key = this.#declared.has(name) ? name : null
     const known = this.#members.get(key)
     if (known !== undefined) return known
-    const find = (keywords: Keywords): unknown =>
-      key === null ? keywords["additionalProperties"] : getOwn(keywords["properties"], key)
-    return this.#members.getOrInsert(key, this.#findInner(find))
+    const isExact = this.#isExact && !this.#isConditionalObject
+    const schemas = selectInner(this.#branches, ({ additionalProperties, properties }) => [
+      key === null ? additionalProperties : getOwn(properties, key) ?? (isExact ? additionalProperties : undefined)
+    ])
+    const asMember = key === null ? undefined : this.namedMembers?.get(key)
+    return this.#members.getOrInsert(key, this.#types.find(schemas, { isExact, asMember }))
   }
 
-  findElement(index: number): JsonType | null {
+  findElement(index: number): SchemaType | null {
+    if (this.#isConditionalArray || (this.#hasUniqueItems && index > 0)) this.#types.needsCheck = true
     const key = Math.min(index, this.#tupleLength)
     const known = this.#elements.get(key)
     if (known !== undefined) return known
-    const find = ({ additionalItems, items, prefixItems }: Keywords): unknown =>
-      toList(prefixItems)[key] ?? (Array.isArray(items) ? items[key] ?? additionalItems : items)
-    return this.#elements.getOrInsert(key, this.#findInner(find))
+    const schemas = selectInner(this.#branches, (keywords) => [findElementSchema(keywords, key)])
+    const isExact = this.#isExact && !this.#isConditionalArray
+    return this.#elements.getOrInsert(key, this.#types.find(schemas, { isExact }))
   }
 
   declares(name: string): boolean {
@@ -138,70 +207,119 @@ class SchemaType implements JsonType {
   }
 
   findBlank(first: number): Buffer {
-    return first === QUOTE
-      ? this.#blankString
-      : first === TRUE || first === FALSE
-      ? this.#blankBoolean
-      : this.#blankNumber
+    return this.#take(this.#blanks[first] ??= this.#chooseBlank(first))
   }
 
-  hashNumber(digest: string): string | null {
-    if (this.#findConstant("number") !== undefined) return null
-    const hash = toHashNumber(digest)
-    const { max, min } = this.#findRange()
-    if (min > max) return null
-    if (min > -Infinity || max < Infinity) {
-      const lowest = Math.max(min, Math.min(0, max))
-      return String(lowest + hash % (max - lowest + 1))
-    }
-    // Confluent's JsonSchemaConverter writes Connect's types into these keywords.
-    const [type, name, parameters] = ["connect.type", "title", "connect.parameters"].map((one) => this.#list(one)[0])
-    return fitNumber(hash, { type, name, parameters })
+  hashNumber(digest: string): FittedHash | null {
+    const choice = this.#plain.chooseHash("number", digest)
+    return choice && this.#take(choice)
   }
 
-  hashString(digest: string): string | null {
-    return this.#findConstant("string") === undefined ? digest : null
+  hashString(digest: string): FittedHash | null {
+    const choice = this.#plain.chooseHash("string", digest)
+    return choice && this.#take(choice)
   }
 
-  #findInner(find: (keywords: Keywords) => unknown): JsonType | null {
-    return this.#types.find(this.#branches.map(({ document, keywords }) => ({ document, keywords: find(keywords) })))
+  ensureFit(original: Buffer, copy: Buffer, start: number, maskAgain: (type: JsonType | null) => Buffer): Buffer {
+    const types = this.#types
+    if (!types.needsCheck) return copy
+    types.needsCheck = false
+    if (copy === original) return copy
+    const parse = (bytes: Buffer): unknown => parseJson(bytes.toString("utf8", start))
+    const root = this.#roots[0] as Subschema
+    const masked = parse(copy)
+    if (types.validator.accepts(root, masked)) return copy
+    const value = parse(original)
+    // Only readers that do not validate can read such an original, and they read the copy too.
+    if (!types.validator.accepts(root, value)) return copy
+    const second = maskAgain(narrowType(types, [root], { isExact: true, preferred: this, variant: 0 }, value, masked))
+    types.needsCheck = false
+    const violation = types.validator.explain(root, parse(second))
+    if (violation !== null) throw new UnreadableDocument(describeViolation(violation))
+    return second
   }
 
-  #list(keyword: string): ReadonlyArray<unknown> {
-    return this.#branches.map(({ keywords }) => keywords[keyword]).filter((value) => value !== undefined)
+  #take<A>({ fits, value }: Choice<A>): A {
+    if (!fits) this.#types.needsCheck = true
+    return value
   }
 
-  #listNumbers(keyword: string): ReadonlyArray<number> {
-    return this.#list(keyword).filter((value) => typeof value === "number")
+  #chooseBlank(first: number): Choice<Buffer> {
+    const isBoolean = first === TRUE || first === FALSE
+    const kind: BlankKind = first === QUOTE
+      ? "string"
+      : first === OPEN_ARRAY
+      ? "array"
+      : isBoolean
+      ? "boolean"
+      : "number"
+    const { fits, value } = this.#fallback === undefined
+      ? this.#plain.chooseBlank(kind)
+      : { fits: true, value: this.#fallback }
+    return { fits, value: Buffer.from(JSON.stringify(value)) }
   }
+}
 
-  #findConstant(kind: string): unknown {
-    return this.#constants.find((value) => typeof value === kind)
-  }
-
-  /** The integers that the bounds allow. */
-  #findRange(): { readonly min: number; readonly max: number } {
-    const lower = this.#listNumbers("exclusiveMinimum").map((bound) => Math.floor(bound) + 1)
-    const upper = this.#listNumbers("exclusiveMaximum").map((bound) => Math.ceil(bound) - 1)
-    return {
-      min: Math.max(...lower, ...this.#listNumbers("minimum").map(Math.ceil)),
-      max: Math.min(...upper, ...this.#listNumbers("maximum").map(Math.floor))
-    }
-  }
-
-  #chooseNumber(): number {
-    const { max, min } = this.#findRange()
-    if (min <= max) return Math.max(min, Math.min(0, max))
-    // No integer is allowed.
-    const lower = Math.max(...this.#listNumbers("minimum"), ...this.#listNumbers("exclusiveMinimum"))
-    const upper = Math.min(...this.#listNumbers("maximum"), ...this.#listNumbers("exclusiveMaximum"))
-    return (lower + upper) / 2
-  }
-
-  #chooseString(): string {
-    const longest = Math.min(USUAL_BLANK_LENGTH, ...this.#listNumbers("maxLength"))
-    const length = Math.min(Math.max(0, longest, ...this.#listNumbers("minLength")), MAX_BLANK_LENGTH)
-    return BLANK_FORMATS.get(this.#list("format")[0]) ?? "A".repeat(length)
+/**
+ * The type of one value, with only the branches that its original has taken. An `if` follows the first copy, because it may test a
+ * masked field, whose value must not show.
+ */
+const narrowType = (
+  types: JsonTypes,
+  schemas: ReadonlyArray<Subschema>,
+  origin: Required<Omit<Origin, "asMember">> & Origin,
+  original: unknown,
+  masked: unknown
+): JsonType | null => {
+  const whole = types.find(schemas, origin)
+  const { preferred, variant } = origin
+  if (whole === null || !isObject(original)) return whole ?? preferred
+  const { documents, validator } = types
+  const branches = expandSchemas(documents, schemas, ({ document, keywords }) => {
+    const accepts = (value: unknown) => (option: unknown) => validator.accepts({ document, keywords: option }, value)
+    const outcome = accepts(masked ?? original)(keywords["if"]) ? "then" : "else"
+    return [
+      toList(keywords["anyOf"]).find(accepts(original)),
+      toList(keywords["oneOf"]).find(accepts(original)),
+      keywords["if"] === undefined ? undefined : keywords[outcome],
+      ...listDependencies(keywords, (name) => Object.hasOwn(original, name)).filter((one) => !Array.isArray(one))
+    ]
+  })
+  const narrowInner = (name: string, inner: ReadonlyArray<Subschema>, changes: Partial<typeof origin>) =>
+    narrowType(
+      types,
+      inner,
+      { ...origin, asMember: undefined, ...changes },
+      getOwn(original, name),
+      getOwn(masked, name)
+    )
+  const required = branches.flatMap(({ keywords }) => [
+    ...toList(keywords["required"]),
+    ...listDependencies(keywords, () => true).flatMap(toList)
+  ])
+  const hasUniqueItems = listKeyword(branches, "uniqueItems").includes(true)
+  const contained = selectInner(branches, ({ contains }) => contains === undefined ? [] : [contains])
+  return {
+    minItems: Math.max(Math.min(1, contained.length), ...listNumbers(branches, "minItems")),
+    is32Bit: whole.is32Bit,
+    isUsuallyBlank: false,
+    unknown: whole.unknown,
+    declares: (name) => whole.declares(name) || required.includes(name),
+    findMember: (name) =>
+      narrowInner(name, selectInner(branches, (keywords) => validator.listMemberSchemas(keywords, name)), {
+        asMember: whole.namedMembers?.get(name),
+        preferred: preferred?.findMember(name) ?? null
+      }),
+    findElement: (index) => {
+      const inner = selectInner(branches, (keywords) => [findElementSchema(keywords, index)])
+      return narrowInner(String(index), index === 0 ? [...inner, ...contained] : inner, {
+        preferred: preferred?.findElement(index) ?? null,
+        variant: hasUniqueItems ? (variant + index) % MAX_VARIANTS : variant
+      })
+    },
+    findBlank: (first) => whole.findBlank(first),
+    hashNumber: (digest) => whole.hashNumber(digest),
+    hashString: (digest) => whole.hashString(digest)
   }
 }
 
@@ -210,5 +328,5 @@ export const parseJsonSchema = ({ references, schema }: SchemaText): JsonType | 
   const document = parseJson(schema)
   if (document === undefined) throw new UnusableSchema("is not valid JSON")
   const documents = new Map(references.map(({ name, schema }) => [name, parseJson(schema)]))
-  return new JsonTypes(documents).find([{ document, keywords: document }])
+  return new JsonTypes(documents).find([{ document, keywords: document }], { isExact: true })
 }

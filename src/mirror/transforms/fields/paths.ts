@@ -74,6 +74,8 @@ export const descend = (node: PathNode, name: string): PathNode | undefined =>
 
 /** What the paths say of one member or element. */
 export interface PathStep {
+  /** Null for any element of an array. */
+  readonly name: string | null
   readonly ending: ReadonlyArray<FieldPath>
   /** Null if no path leads into the value. */
   readonly inner: PathState | null
@@ -96,7 +98,7 @@ export class PathState {
   /** The paths that go on from here. */
   readonly passing: ReadonlyArray<FieldPath>
   /** A path that names no index applies to every element of an array. */
-  readonly anyElement: PathStep = { ending: [], inner: this }
+  readonly anyElement: PathStep = { name: null, ending: [], inner: this }
   readonly #nodes: ReadonlyArray<PathNode>
   /** All states of the tree, by the ids of their nodes. */
   readonly #states: Map<string, PathState>
@@ -147,9 +149,9 @@ export class PathState {
     if (reached.length === 0) return null
     const ending = reached.flatMap((node) => node.ending)
     const nodes = [...new Set([...inherited, ...reached.filter(({ passing }) => passing.length > 0)])]
-    if (nodes.length === 0) return { ending, inner: null }
+    if (nodes.length === 0) return { name, ending, inner: null }
     const key = String(nodes.map(({ id }) => id).toSorted((a, b) => a - b))
-    return { ending, inner: this.#states.getOrInsertComputed(key, () => new PathState(nodes, this.#states)) }
+    return { name, ending, inner: this.#states.getOrInsertComputed(key, () => new PathState(nodes, this.#states)) }
   }
 }
 

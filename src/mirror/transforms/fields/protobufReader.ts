@@ -19,6 +19,7 @@ import {
 import type { ProtobufField, ProtobufMessage } from "./protobufSchema.ts"
 import { chooseForKey, type FieldRules, type ValueForm } from "./rules.ts"
 import { splicer } from "./splicer.ts"
+import { ANY_NAME, trail } from "./trail.ts"
 import { isRangeEqual } from "./wireFormat.ts"
 
 const cursor = new Cursor("Protobuf")
@@ -108,6 +109,7 @@ const treatScalar = (rules: FieldRules, scalar: Scalar, treatment: Treatment, de
     const digest = scalar.wireType === WITH_LENGTH
       ? rules.hash(bytes.subarray(contentAt, to))
       : rules.hashNumber(decode(bytes, contentAt, to), scalar.is32Bit)
+    rules.reportHash(scalar.hashKind)
     splicer.replace(from, to, encodeHash(digest))
   } else splicer.replace(from, to, blank)
 }
@@ -159,7 +161,8 @@ const readField = (
   if (chosen === "copy" && passesUnread) return void skipValue(cursor, tag, depth)
   const treatment = chosen === "hash" && !isHashable(field) ? "blank" : chosen
   if (treatment !== chosen) rules.onUnhashable()
-  const isLeftOut = label === "repeated" || label === "map" || (label === "implicit" && scalar !== BYTES)
+  if (scalar === null && message === null && treatment !== "report") rules.reportUnknownType(field.typeName)
+  const isLeftOut = label === "repeated" || label === "map" || (label === "implicit" && scalar?.isBlankDefault === true)
   if (treatment === "blank" && isLeftOut) {
     skipValue(cursor, tag, depth)
     return splicer.cut(tagAt, cursor.at)
@@ -226,6 +229,7 @@ const readEntry = (
     const tagAt = cursor.at
     const tag = readTag(cursor)
     const field = findField(entry, tag)
+    trail.enter(depth, step === null ? ANY_NAME : step.name)
     if (field === null) skipUnknown(rules, tagAt, tag, depth)
     else if (field === value) readField(rules, field, tagAt, tag, treatment, step?.inner ?? null, depth)
     else readField(rules, field, tagAt, tag, ofKey, null, depth)
@@ -263,6 +267,7 @@ const readMessage = (
       skipUnknown(rules, tagAt, tag, depth)
       continue
     }
+    trail.enter(depth, field.nameInPath)
     const step = steps === null ? null : steps.all[field.index] ?? null
     if (step === null) {
       readField(rules, field, tagAt, tag, rules.inherit(outer), null, depth)

@@ -1,8 +1,11 @@
 /** Turns a Protobuf schema into the messages that protobufReader.ts walks. The package protobufjs parses it, and is loaded on first use. */
 import type * as Protobuf from "protobufjs"
 import type * as Descriptors from "protobufjs/ext/descriptor.js"
+import { isObject } from "../../../util/json.ts"
 import { lazyRequire } from "../../../util/lazyRequire.ts"
-import { makeEnum, type Scalar, SCALARS, STRING } from "./protobufScalars.ts"
+import { findNamedType, type NamedType } from "./namedTypes.ts"
+import { BUILT_IN_FILES } from "./protobufBuiltIns.ts"
+import { applyNamedType, makeEnum, type Scalar, SCALARS, STRING } from "./protobufScalars.ts"
 import type { SchemaText } from "./schemaText.ts"
 import { UnusableSchema } from "./unreadable.ts"
 
@@ -10,7 +13,10 @@ import { UnusableSchema } from "./unreadable.ts"
 export interface ProtobufField {
   /** Its position in the message's `names`. */
   readonly index: number
-  /** Both are null if the schema does not define the type, because registries need no reference for Google's common types. */
+  /** Null in a wrapper, which a path takes as its value. */
+  readonly nameInPath: string | null
+  readonly typeName: string
+  /** Both are null if the schema does not define the type, which a registry may have built in. */
   readonly scalar: Scalar | null
   readonly message: ProtobufMessage | null
   /**
@@ -37,20 +43,45 @@ const PURPOSE = "Reading Protobuf records"
 const loadProtobuf = lazyRequire<typeof Protobuf>("protobufjs", PURPOSE)
 const loadDescriptors = lazyRequire<typeof Descriptors>("protobufjs/ext/descriptor.js", PURPOSE)
 
-const WELL_KNOWN_FILES = ["any", "duration", "empty", "field_mask", "struct", "timestamp", "wrappers"]
-const CONFLUENT_DECIMAL = `syntax = "proto3"; package confluent.type;
-  message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }`
-const GOOGLE_DATES = `syntax = "proto3"; package google.type;
-  message Date { int32 year = 1; int32 month = 2; int32 day = 3; }
-  message TimeOfDay { int32 hours = 1; int32 minutes = 2; int32 seconds = 3; int32 nanos = 4; }`
-
-const findRole = (fullName: string): ProtobufMessage["role"] => {
+const findRole = (fullName: string, named: NamedType | null): ProtobufMessage["role"] => {
   if (/^\.google\.protobuf\.(Double|Float|U?Int(32|64)|Bool|String|Bytes)Value$/.test(fullName)) return "wrapper"
-  return /^\.(google\.protobuf\.(Timestamp|Duration)|google\.type\.(Date|TimeOfDay)|confluent\.type\.Decimal)$/.test(
-      fullName
-    )
-    ? "value"
-    : "message"
+  return named?.isPlain === true ? "value" : "message"
+}
+
+/** The option in which Confluent's converter declares the parameters of a field's type, such as a decimal's scale. */
+const FIELD_META = "(confluent.field_meta)"
+
+/** The parts of a descriptor that lead to that option. protobufjs skips it, because it is an extension. */
+const META_DESCRIPTOR = `syntax = "proto3";
+  message File { repeated Message messages = 4; }
+  message Message { string name = 1; repeated Field fields = 2; repeated Message messages = 3; }
+  message Field { string name = 1; Options options = 8; }
+  message Options { Meta meta = 1088; }
+  message Meta { repeated Parameter params = 2; }
+  message Parameter { string key = 1; string value = 2; }`
+
+interface MetaMessage {
+  readonly name: string
+  readonly fields: ReadonlyArray<{ readonly name: string; readonly options: { readonly meta: object | null } | null }>
+  readonly messages: ReadonlyArray<MetaMessage>
+}
+
+const copyMeta = (messages: ReadonlyArray<MetaMessage>, parent: Protobuf.NamespaceBase): void => {
+  for (const message of messages) {
+    const type = parent.get(message.name)
+    if (!(type instanceof loadProtobuf().Type)) continue
+    for (const { name, options } of message.fields) {
+      const field = type.fields[name]
+      if (field !== undefined && options?.meta) field.parsedOptions = [{ [FIELD_META]: options.meta }]
+    }
+    copyMeta(message.messages, type)
+  }
+}
+
+const readParameters = (field: Protobuf.Field): Readonly<Record<string, unknown>> => {
+  const metas = (field.parsedOptions ?? []).map((option): unknown => option[FIELD_META]).filter(isObject)
+  const parameters = metas.flatMap((meta) => meta["params"]).filter(isObject)
+  return Object.fromEntries(parameters.map(({ key, value }) => [String(key), value]))
 }
 
 /** `Root.fromDescriptor` would fail on the types of imported files. */
@@ -63,6 +94,8 @@ const parseDescriptor = (bytes: Buffer): Protobuf.Root => {
   const context = { edition: file.syntax === "proto3" ? "proto3" : "proto2", keepCase: true }
   for (const message of file.messageType ?? []) parent.add(Type.fromDescriptor(message, context))
   for (const enumeration of file.enumType ?? []) parent.add(Enum.fromDescriptor(enumeration, context))
+  const withMeta: unknown = loadProtobuf().parse(META_DESCRIPTOR).root.lookupType("File").decode(bytes)
+  copyMeta((withMeta as Pick<MetaMessage, "messages">).messages, parent)
   return root
 }
 
@@ -93,7 +126,7 @@ const makeMessage = (role: ProtobufMessage["role"]): ProtobufMessage => ({
   role
 })
 
-type FieldType = Pick<ProtobufField, "message" | "scalar">
+type FieldType = Pick<ProtobufField, "message" | "scalar" | "typeName">
 
 const addField = (
   to: ProtobufMessage,
@@ -102,16 +135,25 @@ const addField = (
   type: FieldType,
   label: ProtobufField["label"]
 ) => {
-  const field = { index: to.fields.length, scalar: type.scalar, message: type.message, label }
+  const { message, scalar, typeName } = type
+  const nameInPath = to.role === "wrapper" ? null : name
+  const field = { index: to.fields.length, nameInPath, typeName, scalar, message, label }
   to.names.push(name)
   to.fields.push(field)
   to.byNumber[number] = field
 }
 
+interface LinkedMessage {
+  readonly type: Protobuf.Type
+  readonly named: NamedType | null
+  readonly message: ProtobufMessage
+}
+
 /** Resolves names by Protobuf's scoping rules. protobufjs would fail on a type that is not defined, and guesses in other packages. */
 class Linker {
   readonly #definitions = new Map<string, Definition>()
-  readonly #messages = new Map<Protobuf.Type, ProtobufMessage>()
+  /** By type, or by name and parameters for a named type, whose blank may depend on those. */
+  readonly #messages = new Map<Protobuf.Type | string, LinkedMessage>()
 
   /** A later file replaces the definitions of an earlier one. */
   add(parent: Protobuf.NamespaceBase): void {
@@ -125,9 +167,9 @@ class Linker {
   link(file: Protobuf.Root): ReadonlyArray<ProtobufMessage> {
     const messages = this.#listMessages(file)
     // The iterator also visits the messages that are added meanwhile.
-    for (const [type, message] of this.#messages) {
+    for (const { message, named, type } of this.#messages.values()) {
       message.nested.push(...this.#listMessages(type))
-      for (const field of type.fieldsArray) this.#linkField(message, type, field)
+      for (const field of type.fieldsArray) this.#linkField(message, type, field, named?.members?.get(field.name))
     }
     return messages
   }
@@ -136,8 +178,11 @@ class Linker {
     return listDefinitions(parent).filter(isMessage).map((type) => this.#getMessage(type))
   }
 
-  #getMessage(type: Protobuf.Type): ProtobufMessage {
-    return this.#messages.getOrInsertComputed(type, () => makeMessage(findRole(type.fullName)))
+  #getMessage(type: Protobuf.Type, parameters: object = {}): ProtobufMessage {
+    const named = findNamedType(type.fullName.slice(1), parameters)
+    const key = named === null ? type : JSON.stringify([type.fullName, parameters])
+    const link = () => ({ type, named, message: makeMessage(findRole(type.fullName, named)) })
+    return this.#messages.getOrInsertComputed(key, link).message
   }
 
   #findDefinition(name: string, scope: Protobuf.Type): Definition | undefined {
@@ -147,22 +192,27 @@ class Linker {
     return candidates.map((one) => this.#definitions.get(one)).find((found) => found !== undefined)
   }
 
-  #findType(name: string, scope: Protobuf.Type): FieldType {
-    const scalar = SCALARS.get(name) ?? null
-    const definition = scalar === null ? this.#findDefinition(name, scope) : undefined
-    if (definition === undefined) return { scalar, message: null }
+  #findType(field: Protobuf.Field, scope: Protobuf.Type, named: NamedType | undefined): FieldType {
+    const typeName = field.type.replace(/^\./, "")
+    const scalar = SCALARS.get(field.type)
+    if (scalar !== undefined) {
+      return { typeName, scalar: named === undefined ? scalar : applyNamedType(scalar, named), message: null }
+    }
+    const definition = this.#findDefinition(field.type, scope)
+    if (definition === undefined) return { typeName, scalar: null, message: null }
     return isMessage(definition)
-      ? { scalar: null, message: this.#getMessage(definition) }
-      : { scalar: makeEnum(definition.values), message: null }
+      ? { typeName, scalar: null, message: this.#getMessage(definition, readParameters(field)) }
+      : { typeName, scalar: makeEnum(definition.values), message: null }
   }
 
-  #linkField(message: ProtobufMessage, scope: Protobuf.Type, field: Protobuf.Field): void {
-    const type = this.#findType(field.type, scope)
+  #linkField(message: ProtobufMessage, scope: Protobuf.Type, field: Protobuf.Field, named?: NamedType): void {
+    const type = this.#findType(field, scope, named)
     if (field instanceof loadProtobuf().MapField) {
       const entry = makeMessage("message")
-      addField(entry, "key", 1, { scalar: SCALARS.get(field.keyType) ?? STRING, message: null }, "optional")
+      const key = { typeName: field.keyType, scalar: SCALARS.get(field.keyType) ?? STRING, message: null }
+      addField(entry, "key", 1, key, "optional")
       addField(entry, "value", 2, type, "optional")
-      return addField(message, field.name, field.id, { scalar: null, message: entry }, "map")
+      return addField(message, field.name, field.id, { typeName: "map", scalar: null, message: entry }, "map")
     }
     // A registry may print a map as the repeated entry that it is short for.
     const isMap = field.repeated && this.#findDefinition(field.type, scope)?.getOption("map_entry") === true
@@ -182,17 +232,19 @@ const resolveFeatures = (root: Protobuf.Root): Protobuf.Root => {
   return root
 }
 
+let builtIns: ReadonlyArray<Protobuf.Root> | undefined
+
 /** Returns the messages at the top of the schema's own file. Throws UnusableSchema or PackageUnavailable. */
 export const parseProtobufSchema = ({ references, schema }: SchemaText): ReadonlyArray<ProtobufMessage> => {
-  const { common, Root } = loadProtobuf()
+  builtIns ??= BUILT_IN_FILES.map((text) => resolveFeatures(parseFile(text)))
   const linker = new Linker()
   const add = (root: Protobuf.Root): Protobuf.Root => {
     linker.add(resolveFeatures(root))
     return root
   }
   try {
-    for (const name of WELL_KNOWN_FILES) add(Root.fromJSON(common.get(`google/protobuf/${name}.proto`) ?? {}))
-    for (const text of [CONFLUENT_DECIMAL, GOOGLE_DATES, ...references.map((one) => one.schema)]) add(parseFile(text))
+    for (const root of builtIns) linker.add(root)
+    for (const reference of references) add(parseFile(reference.schema))
     return linker.link(add(parseFile(schema)))
   } catch (error) {
     throw new UnusableSchema(`cannot be parsed: ${error instanceof Error ? error.message : String(error)}`)

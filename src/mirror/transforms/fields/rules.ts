@@ -2,8 +2,9 @@
  * The one set of rules for every format. A reader walks a document's bytes, asks `choose` what becomes of each value, and gives the
  * ranges to replace to the splicer. The masks, `FieldMatches` and `verify --absent` differ only in their rules.
  */
-import type { Hash, Permutation } from "./hashes.ts"
+import type { Hash, HashKind, Permutation } from "./hashes.ts"
 import { compilePaths, type FieldPath, type PathState, type PathStep, type Treatment } from "./paths.ts"
+import { trail } from "./trail.ts"
 
 /**
  * - plain: neither an object nor an array, or an array of such values where no path leads into it.
@@ -41,6 +42,10 @@ export interface RuleOptions {
   readonly onValue?: OnValue
   /** Called for a value that is blanked because its type has no hash. */
   readonly onUnhashable?: () => void
+  /** Called for each hashed value. The path has `*` for a name that is data, and is empty for a document that is one plain value. */
+  readonly onHashed?: (path: string, kind: HashKind) => void
+  /** Called for each blanked or hashed value of a type that namedTypes.ts lacks, so that a reader may reject the result. */
+  readonly onUnknownType?: (path: string, typeName: string) => void
 }
 
 const failWithoutSecret: Hash = () => {
@@ -59,6 +64,8 @@ export class FieldRules {
   /** Set before each document. */
   observer = NO_OBSERVER
   readonly #permute: Permutation | undefined
+  readonly #onHashed: RuleOptions["onHashed"]
+  readonly #onUnknownType: RuleOptions["onUnknownType"]
 
   constructor(options: RuleOptions) {
     this.paths = compilePaths(options.paths)
@@ -70,6 +77,17 @@ export class FieldRules {
     this.replacement = options.replacement ?? Buffer.alloc(0)
     this.onValue = options.onValue ?? (() => {})
     this.onUnhashable = options.onUnhashable ?? (() => {})
+    this.#onHashed = options.onHashed
+    this.#onUnknownType = options.onUnknownType
+  }
+
+  /** These two are about the value that the trail leads to. */
+  reportHash(kind: HashKind): void {
+    this.#onHashed?.(trail.toPath(), kind)
+  }
+
+  reportUnknownType(name: string): void {
+    this.#onUnknownType?.(trail.toPath(), name)
   }
 
   /** The digest of a number. `is32Bit` describes its declared type. */

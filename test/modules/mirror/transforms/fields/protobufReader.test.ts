@@ -74,7 +74,8 @@ describe("Mask, on Protobuf", () => {
       }`)
     const value = "0a030a0141" + "12020807" + "1a050a01071802" + "22020807"
     const all = "name, at, total, born"
-    const blanks = "1200" + "1a030a0100" + "2200"
+    // The decimal has its declared scale, and the date's year is 1970.
+    const blanks = "1200" + "1a050a01001802" + "220308b20f"
     assert.strictEqual(open(schema, { keep: all }).maskHex(value), value)
     assert.strictEqual(open(schema, NOTHING).maskHex(value), `0a00${blanks}`)
     assert.strictEqual(
@@ -86,13 +87,30 @@ describe("Mask, on Protobuf", () => {
   })
 
   it("passes a message of an undefined type only with .*, and an enum of one without", () => {
-    const schema = proto3(`import "google/type/postal_address.proto"; import "google/type/dayofweek.proto";
-      message M { google.type.PostalAddress address = 1; google.type.DayOfWeek day = 2; }`)
+    const schema = proto3(`import "built/in.proto"; message M { built.Address address = 1; built.Day day = 2; }`)
     const [address, day] = ["0a03220141", "1003"]
     const mask = (params: Record<string, string>) => open(schema, params).maskHex(address + day)
     assert.strictEqual(mask({ keep: "address, day" }), day)
     assert.strictEqual(mask({ keep: "address.*" }), address)
     assert.strictEqual(mask({ keep: "address.*", "hash.fields": "address.postal_code" }), "")
+  })
+
+  it("leads into Google's types, which need no reference, by the names that their files have", () => {
+    const schema = proto3(`import "google/type/money.proto"; import "google/protobuf/struct.proto";
+      message M { google.type.Money price = 1; google.protobuf.Struct tags = 2; }`)
+    const tags = "120a" + "0a080a016b12031a0141"
+    const { maskHex } = open(schema, { keep: "price.units, tags.fields.k.string_value" })
+    assert.strictEqual(maskHex(`0a070a034e4f4b1007${tags}`), `0a021007${tags}`)
+  })
+
+  it("finds a decimal's declared scale in a descriptor", () => {
+    const nest = (tag: string, hex: string): string => tag + Buffer.of(hex.length / 2).toString("hex") + hex
+    const text = (tag: string, value: string): string => nest(tag, Buffer.from(value).toString("hex"))
+    const options = nest("42", nest("8244", nest("12", text("0a", "scale") + text("12", "3"))))
+    const field = `${text("0a", "total")}18012001280b${text("32", ".confluent.type.Decimal")}${options}`
+    const file = nest("22", text("0a", "M") + nest("12", field)) + text("62", "proto3")
+    const { maskHex } = open(Buffer.from(file, "hex").toString("base64"), NOTHING)
+    assert.strictEqual(maskHex("0a050a01071803"), "0a050a01001803")
   })
 
   it("takes a repeated entry for the map that it stands for", () => {

@@ -213,7 +213,8 @@ const SCHEMA_ID_HINT = "the value is not valid JSON. If it is JSON after a schem
 
 /** Throws unless the bytes are a JSON object or array. */
 const maskDocument = (bytes: Buffer, paths: PathNode, masking: Masking): Buffer => {
-  const text = bytes.toString()
+  const mark = bytes.toString().startsWith("\ufeff") ? "\ufeff" : ""
+  const text = bytes.toString().slice(mark.length)
   const document = isUtf8(bytes) ? parseJson(text) : undefined
   if (document === undefined) throw new InvalidJson("the value is not valid JSON")
   const scanner = new JsonScanner(text)
@@ -222,7 +223,7 @@ const maskDocument = (bytes: Buffer, paths: PathNode, masking: Masking): Buffer 
   if (!scanner.isAtContainer) throw new InvalidJson("the value is not a JSON object or array")
   const masked = new MaskWriter(scanner, masking).mask(paths, masking.needsSchema ? findEnvelopeSchema(document) : null)
   masking.matches.endRecord()
-  return Buffer.from(head + masked + scanner.takeSpace())
+  return Buffer.from(mark + head + masked + scanner.takeSpace())
 }
 
 export const makeTextMask = (parameters: Parameters, transform: string, counts: MaskCounts): ApplyStep => {
