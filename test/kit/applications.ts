@@ -33,6 +33,15 @@ const compile = async (folder: string, name: string, jars?: string): Promise<str
   return classPath
 }
 
+/** Compiles a class into `folder`, and returns the command that runs it. */
+export const compileJava = async (folder: string, name: string, jars?: string): Promise<ReadonlyArray<string>> => [
+  tool("java"),
+  ...JVM,
+  "-cp",
+  await compile(folder, name, jars),
+  name
+]
+
 /** Returns a function that has Debezium recover a schema history and add a table. Its result is the recovered tables. */
 export const buildDebezium = async (folder: string) => {
   const classPath = await compile(folder, "DebeziumHistory", "debezium")

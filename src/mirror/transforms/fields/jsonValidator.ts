@@ -32,6 +32,9 @@ const MAX_DEPTH = 500
 
 const violate = (keyword: string): Violation => ({ path: [], keyword })
 
+/** These keywords tell branches apart. */
+const isOfOtherBranch = ({ keyword }: Violation): boolean => ["const", "enum", "required", "type"].includes(keyword)
+
 const hasType = (value: unknown, type: unknown): boolean => {
   if (value === null) return type === "null"
   if (Array.isArray(value)) return type === "array"
@@ -95,15 +98,13 @@ export class JsonValidator {
     return this.#accepted.getOrInsertComputed(value, () => new Map()).getOrInsertComputed(schema.keywords, check)
   }
 
-  /** Null if the value fits. Among alternatives, it follows the one with the deepest violation, which the value was likely meant for. */
+  /** Null if the value fits. Among alternatives, it follows the one that the value was most likely meant for. */
   explain(schema: Subschema, value: unknown): Violation | null {
     let violation = this.findViolation(schema, value)
     while (violation?.options !== undefined) {
       const { options, path } = violation
       const [inner] = options.schemas.flatMap((option) => this.findViolation(option, options.value) ?? [])
-        .toSorted((a, b) =>
-          b.path.length - a.path.length || Number(a.keyword === "type") - Number(b.keyword === "type")
-        )
+        .toSorted((a, b) => Number(isOfOtherBranch(a)) - Number(isOfOtherBranch(b)) || b.path.length - a.path.length)
       if (inner === undefined) break
       violation = { ...inner, path: [...path, ...inner.path] }
     }
