@@ -11,6 +11,7 @@ import { toKnown } from "../flow/findings/observed.ts"
 import { foreignTargets } from "../checks/guards/foreignTargets.ts"
 import { correctInternalTopics } from "../checks/guards/internalTopics.ts"
 import { unknownTopics } from "../checks/guards/unknownTopics.ts"
+import { listOppositeFlows } from "../sync/groups/originOffsets.ts"
 import { toClusterAddress } from "../flow/findings/adminCommand.ts"
 import { runReadinessWatch } from "../checks/failover/readiness/readinessWatch.ts"
 import { Clusters, Control, Flow, Ledger, OffsetMapping, Topics } from "./services.ts"
@@ -124,6 +125,7 @@ export const watchReadiness = Effect.fnUntraced(function*(otherStarts: Effect.Ef
     file: config.path,
     flow,
     targetAddress: toClusterAddress(config, flow.target),
+    hasOppositeFlow: listOppositeFlows(config, flow).length > 0,
     state,
     groups: metrics.groupStates,
     findReaders: yield* watchReaders,

@@ -1,6 +1,13 @@
 /** The bytes of the control records that end a local group's verdict. */
 import { assert, it } from "vitest"
-import { ANNOUNCED, planHandOver, planSeenHandOvers, planSynced, planWithheld } from "../../src/flow/state/groups.ts"
+import {
+  ANNOUNCED,
+  planHandOver,
+  planSeenHandOvers,
+  planSynced,
+  planWithheld,
+  readStoredGroups
+} from "../../src/flow/state/groups.ts"
 
 it("keeps the bytes of announced and withheld offsets, and of hand-overs", () => {
   const announced = { partition: 1, sourceOffset: ANNOUNCED, targetOffset: ANNOUNCED }
@@ -24,7 +31,14 @@ it("keeps the bytes of announced and withheld offsets, and of hand-overs", () =>
       `["withheld-offsets","app","copy"]`,
       `{"kind":"share","targetId":"id","offsets":[{"topic":"orders","partition":1,"position":5,"targetPartition":1,"targetPosition":7,"exact":true,"metadata":"m"}]}`
     ],
-    [`["hand-over","app"]`, `{"command":"3","isLocal":false}`],
+    [`["hand-over","app"]`, `{"command":"3","isLocal":false,"byPromotion":true}`],
     [`["seen-hand-overs","app"]`, `["back 3 false"]`]
   ])
+})
+
+it("reads a hand-over of 0.13.0 only if it leaves the group alone, because any other may be from a repair", () => {
+  const read = (value: string) => readStoredGroups(new Map([[`["hand-over","app"]`, value]])).findHandOver("app")
+  assert.deepStrictEqual(read(`{"command":"3","isLocal":true}`), { command: "3", isLocal: true })
+  assert.isUndefined(read(`{"command":"3","isLocal":false}`))
+  assert.isUndefined(read(`{"command":"at 1799000000000","isLocal":false}`))
 })

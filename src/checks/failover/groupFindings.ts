@@ -189,7 +189,11 @@ export const assessGroups = (snapshot: TopicSnapshot, inventory: GroupInventory)
     ...findLeftoverOffsets(snapshot, moving),
     ...assessGroupDifferences(snapshot, inventory.targetAddress, inventory.differences),
     ...[...offsets].flatMap(([group, ofGroup]) =>
-      assessOffsets({ ...snapshot, targetAddress: inventory.targetAddress }, group, ofGroup)
+      assessOffsets(
+        { ...snapshot, targetAddress: inventory.targetAddress, hasOppositeFlow: inventory.hasOppositeFlow },
+        group,
+        ofGroup
+      )
     )
   ]
 }

@@ -12,7 +12,7 @@ import type { DeletedTopicCopy } from "../../offsets/deletedTopics.ts"
 import type { CommitMode } from "../../sync/groups/groupCommit.ts"
 import type { AssessedOffset } from "../../sync/groups/groupPass.ts"
 import { listGroupsReading, ownGroups } from "../../sync/groups/internalGroups.ts"
-import { runsOnTarget } from "../../sync/groups/originOffsets.ts"
+import { listOppositeFlows, runsOnTarget } from "../../sync/groups/originOffsets.ts"
 import { groupFilter, listSourceGroups } from "../../sync/groups/selectGroups.ts"
 import { type GroupDifferences, readGroupDifferences } from "./groupDifferences.ts"
 import { commitOriginMoves, type OriginMove, readOriginMoves } from "./originMoves.ts"
@@ -50,6 +50,8 @@ export interface GroupInventory {
   /** The ids of those whose applications run there, in a two-way mirror. */
   readonly targetApplications: ReadonlySet<string>
   readonly targetAddress: ClusterAddress
+  /** The file has a flow from the target to the source. */
+  readonly hasOppositeFlow: boolean
   readonly deletedTopicCopies: ReadonlyArray<DeletedTopicCopy>
   readonly differences: GroupDifferences
 }
@@ -164,6 +166,7 @@ export const readGroupInventory = Effect.fnUntraced(
       targetGroups,
       targetApplications: new Set(running.map(({ id }) => id)),
       targetAddress: toClusterAddress(reader.config, reader.flow.target),
+      hasOppositeFlow: listOppositeFlows(reader.config, reader.flow).length > 0,
       deletedTopicCopies: passes.flatMap(({ deletedTopicCopies }) => deletedTopicCopies),
       isComplete: yield* mayDescribeCluster(source),
       differences: yield* readGroupDifferences({ source, target: reader.target }, applications, offsets),

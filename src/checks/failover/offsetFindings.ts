@@ -28,6 +28,8 @@ type Offsets = ReadonlyArray<AssessedOffset>
 
 interface OffsetContext extends Pick<TopicSnapshot, "file" | "flow" | "records"> {
   readonly targetAddress: ClusterAddress
+  /** The file has a flow from the target to the source. */
+  readonly hasOppositeFlow: boolean
 }
 
 type OffsetRule = (at: OffsetContext, group: string, offsets: Offsets) => ReadonlyArray<Finding>
@@ -65,9 +67,15 @@ export const makeRewindCommand = (file: string, flow: ResolvedFlow, group: strin
     rewind: true
   })
 
+/** With a flow each way, the flow that leads to an application's cluster sees a test on the other one as the group to sync. */
+const adviseOnTestAtSource = ({ source, target }: ResolvedFlow): Remedy => ({
+  text:
+    `If its application runs only on "${target}", and a test has used its id on "${source}", delete the group on "${source}"`
+})
+
 /** For a group that has a life of its own on the target. One that runs there may have moved, and would repeat its work after a rewind. */
 export const adviseOnLocalGroup = (
-  { file, flow }: Pick<OffsetContext, "file" | "flow">,
+  { file, flow, hasOppositeFlow }: Pick<OffsetContext, "file" | "flow" | "hasOppositeFlow">,
   group: string,
   { isRunning }: { readonly isRunning: boolean }
 ): ReadonlyArray<Remedy> => [
@@ -75,17 +83,16 @@ export const adviseOnLocalGroup = (
   isRunning ?
     { text: `If it is a test, stop its consumers on "${flow.target}". This finding then has the next step` } :
     {
-      text: `If it was a test, or the group runs only on "${flow.source}", to give it its translated offsets`,
+      text:
+        `If that was a test on "${flow.target}", or the group runs only on "${flow.source}", to give it its translated offsets`,
       command: makeRewindCommand(file, flow, group)
     },
+  ...hasOppositeFlow ? [adviseOnTestAtSource(flow)] : [],
   adviseOnUnannouncedMove(file, flow, group)
 ]
 
-const adviseOnStuck = (
-  { file, flow, targetAddress }: OffsetContext,
-  group: string,
-  stuck: Offsets
-): ReadonlyArray<Remedy> => {
+const adviseOnStuck = (at: OffsetContext, group: string, stuck: Offsets): ReadonlyArray<Remedy> => {
+  const { file, flow, targetAddress } = at
   if (stuck.some(({ obstacle }) => obstacle === "type")) {
     const kind = stuck.some((offset) => offset.kind === "share") ? "consumer" : "share"
     const command = makeGroupCommand(kind, targetAddress, { delete: true, group })
@@ -98,7 +105,7 @@ const adviseOnStuck = (
     ]
   }
   const local = stuck.find(({ obstacle }) => obstacle === "local")
-  if (local !== undefined) return adviseOnLocalGroup({ file, flow }, group, { isRunning: local.isRunning === true })
+  if (local !== undefined) return adviseOnLocalGroup(at, group, { isRunning: local.isRunning === true })
   if (stuck.some(({ obstacle }) => obstacle === "acl")) return [{ text: "Grant that ACL, which a commit needs" }]
   if (stuck.some(({ obstacle }) => obstacle === "other-writer")) {
     return [{ text: "Add the group to groups.exclude, and reset it by timestamp after a failover" }]

@@ -11,6 +11,7 @@ import {
   withTopic
 } from "../control/recordKind.ts"
 import { partitionNameOf, type TopicPartition } from "../../kafka/wire/partitionName.ts"
+import { readCommands } from "./flowCommands.ts"
 
 /** Both offsets of a partition in which a group is about to get its first commit. */
 export const ANNOUNCED = -1
@@ -87,13 +88,17 @@ export const WithheldOffsetsRecord = defineKind(
 )
 
 /**
- * [group id]: the command with this id has handed the group to the target, or has left it alone as a local group. The flows in
+ * [group id]: the promotion with this id has handed the group to the target, or has left it alone as a local group. The flows in
  * the other direction read this (sync/groups/handOvers.ts).
+ *
+ * Release 0.13.0 stored no `byPromotion`, and wrote the same record for a repair with `offsets translate`, which moves no application.
  */
 export const HandOverRecord = defineKind(
   "hand-over",
   OnePart,
-  json(Schema.Struct({ command: Text, isLocal: Schema.Boolean })),
+  json(
+    Schema.Struct({ command: Text, isLocal: Schema.Boolean, byPromotion: Schema.optionalKey(Schema.Literal(true)) })
+  ),
   untilDeleted("group")
 )
 
@@ -109,7 +114,7 @@ type Position = TopicPartition & { readonly offset: number }
 
 export type Committer = ValueOf<typeof GroupCommitterRecord>
 export type LocalVerdict = ValueOf<typeof LocalGroupRecord>
-export type GroupHandOver = ValueOf<typeof HandOverRecord>
+export type GroupHandOver = Omit<ValueOf<typeof HandOverRecord>, "byPromotion">
 
 export interface WithheldTopic extends ValueOf<typeof WithheldOffsetsRecord> {
   readonly group: string
@@ -141,6 +146,13 @@ const toSyncedOffset = ([partition, sourceOffset, targetOffset]: readonly [numbe
   { partition, sourceOffset, targetOffset }
 )
 
+/** A move that may have been a repair does not count, because the other direction would then move a live application. */
+const findHandOver = (records: ControlRecords, group: string): GroupHandOver | undefined => {
+  const stored = HandOverRecord.get(records, [group])
+  if (stored === undefined || !(stored.isLocal || stored.byPromotion)) return undefined
+  return { command: stored.command, isLocal: stored.isLocal }
+}
+
 export const readStoredGroups = (records: ControlRecords) => ({
   listSynced: (): ReadonlyArray<SyncedTopic> =>
     SyncedOffsetsRecord.list(records).map(([[group, target], offsets]) => ({
@@ -162,7 +174,7 @@ export const readStoredGroups = (records: ControlRecords) => ({
   listWithheld: (): ReadonlyArray<WithheldTopic> =>
     WithheldOffsetsRecord.list(records).map(([[group, target], value]) => ({ ...value, group, target })),
   findWithheld: (group: string, target: string) => WithheldOffsetsRecord.get(records, [group, target]),
-  findHandOver: (group: string): GroupHandOver | undefined => HandOverRecord.get(records, [group]),
+  findHandOver: (group: string) => findHandOver(records, group),
   listSeenHandOvers: (group: string): ReadonlyArray<string> => SeenHandOversRecord.get(records, [group]) ?? [],
   isAccepted: (group: string, at: Position): boolean =>
     AcceptedOffsetsRecord.get(records, [group])?.[partitionNameOf(at)] === at.offset
@@ -218,26 +230,39 @@ export const planHandOver = (
   group: string,
   handOver: GroupHandOver
 ): ReadonlyArray<ControlRecord> => {
-  const stored = HandOverRecord.get(records, [group])
+  const stored = findHandOver(records, group)
   const isStored = stored?.command === handOver.command && (handOver.isLocal || !stored.isLocal)
-  return isStored ? [] : [HandOverRecord.make([group], handOver)]
+  return isStored ? [] : [HandOverRecord.make([group], { ...handOver, byPromotion: true })]
 }
 
 export const planSeenHandOvers = (group: string, ids: ReadonlyArray<string>): ControlRecord =>
   SeenHandOversRecord.make([group], ids)
 
-/** An operator has declared that the group runs on one cluster. That ends its verdict in both directions. */
+/** An operator has replaced the group's offsets. That ends its verdict in this direction, and says nothing about the other. */
 export const planRelease = (
   records: ControlRecords,
   group: string,
   positions: ReadonlyArray<Position>
+): ReadonlyArray<ControlRecord> => [
+  ...planAcceptance(group, positions),
+  ...planWithheldRemovals(records, new Set([group]))
+]
+
+/**
+ * An operator has committed a group's translated offsets in these source topics. While they are promoted, that completes the move of
+ * a group which the promotion has left alone. At any other time it is a repair.
+ */
+export const planLateMove = (
+  records: ControlRecords,
+  group: string,
+  topics: ReadonlyArray<string>
 ): ReadonlyArray<ControlRecord> => {
-  const handOver = HandOverRecord.get(records, [group])
-  return [
-    ...planAcceptance(group, positions),
-    ...planWithheldRemovals(records, new Set([group])),
-    ...handOver === undefined ? [] : planHandOver(records, group, { ...handOver, isLocal: false })
-  ]
+  const handOver = findHandOver(records, group)
+  if (handOver === undefined || topics.length === 0) return []
+  const { stateOf } = readCommands(records)
+  return topics.every((topic) => stateOf(topic) === "promoted")
+    ? planHandOver(records, group, { ...handOver, isLocal: false })
+    : []
 }
 
 /** The kinds that explain a group's offsets on the target. They last while either cluster has the group. */

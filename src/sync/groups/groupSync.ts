@@ -70,7 +70,7 @@ import type { UnchangedOffsets } from "./unchangedOffsets.ts"
 import type { FindIntactLogs } from "../../integrity/truncation/intactLogs.ts"
 import type { GroupListing } from "../../kafka/admin/groups.ts"
 import { findUncheckedLogs } from "./uncheckedLogs.ts"
-import { planRelease } from "../../flow/state/groups.ts"
+import { planLateMove, planRelease } from "../../flow/state/groups.ts"
 
 export interface GroupSyncOptions extends GroupSelection {
   readonly target: Cluster
@@ -237,7 +237,12 @@ const commitWatched = Effect.fnUntraced(function*(
   for (const at of committed) synced.commits.confirm(group.id, at, at.offset, { mayArriveAgain })
   if (isLocal && committed.length === offsets.length) {
     const positions = [...targetPositions.values(), ...committed]
-    yield* synced.controlLog.write(planRelease(synced.controlLog.cached(), group.id, positions))
+    const records = synced.controlLog.cached()
+    const topics = one.offsets.map(({ request }) => request.topic.source)
+    yield* synced.controlLog.write([
+      ...planRelease(records, group.id, positions),
+      ...planLateMove(records, group.id, topics)
+    ])
   }
   return outcomes
 })

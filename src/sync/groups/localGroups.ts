@@ -4,10 +4,10 @@
  *
  * Kafka does not record who has committed, so this rule errs in one way: it leaves a group alone. A group is local if it has an offset
  * among the flow's copies that onceover has not committed. The control topic keeps that verdict, which ends only when the offset is
- * deleted, or by an operator's command: one that commits the group's translated offsets, or moves the group to either cluster.
+ * deleted, or by an operator's command: one that commits the group's translated offsets in this flow, or promotes it to either cluster.
  *
  * An offset from an application's stay on the target is no evidence. It precedes the copies that the flow has written since
- * (`findFirstCopy`), or a command has handed the group back from it (handOvers.ts). Nor is one that an earlier mirror may have synced.
+ * (`findFirstCopy`), or a promotion has handed the group back from it (handOvers.ts). Nor is one that an earlier mirror may have synced.
  */
 import { Effect } from "effect"
 import { type Cut, listPastCuts } from "../../flow/state/cuts.ts"

@@ -205,3 +205,37 @@ it("a job that has run on the target first, and commits no leader epoch, keeps i
   await advance(300)
   assert.strictEqual(await countUnread(west, group, copy), unread + 200)
 })
+
+it("with a flow each way, the rewind of a test on west leaves the job on east where it is", async () => {
+  const [topic, group] = [unique("orders"), unique("job")]
+  const makeFlow = (source: string, target: string) => ({
+    name: `${topic}-from-${source}`,
+    "group.id": `${topic}-from-${source}`,
+    source,
+    target,
+    topics: [topic],
+    groups: [group],
+    "group.protocol": "consumer",
+    "tasks.max": 1
+  })
+  const there = makeFlow("east", "west")
+  const clusters = { east: { "bootstrap.servers": east.bootstrap }, west: { "bootstrap.servers": west.bootstrap } }
+  const config = { clusters, flows: [there, makeFlow("west", "east")] }
+  const catchUp = () => runCommand(config, "run --until-caught-up")
+  const produce = () => Promise.all([east, west].map((cluster) => write(cluster, topic, 50)))
+  const runJob = runConsumer(false)
+  for (const cluster of [east, west]) await createTopic(cluster, topic, { partitions: 1 })
+  await produce()
+  await catchUp()
+  for (const name of [topic, `west.${topic}`]) await runJob(east, group, name, 50)
+  await produce()
+  await catchUp()
+  await runJob(west, group, topic, 100)
+  await runJob(west, group, `east.${topic}`, 50)
+  await catchUp()
+
+  await runCommand(config, `offsets translate --flow ${there.name} --group ${group} --commit --rewind`)
+  await catchUp()
+  assert.strictEqual(await countUnread(east, group, `west.${topic}`), 50)
+  assert.strictEqual(await countUnread(west, group, `east.${topic}`), 50)
+})

@@ -49,6 +49,8 @@ export interface ServiceView {
   readonly file: string
   readonly flow: ResolvedFlow
   readonly targetAddress: ClusterAddress
+  /** The file has a flow from the target to the source. */
+  readonly hasOppositeFlow: boolean
   readonly state: FlowState
   readonly groups: () => ReadonlyArray<GroupSyncState>
   /** The processes that are assigned a stalled partition. Null if that is unknown. */

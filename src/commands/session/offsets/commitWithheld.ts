@@ -1,6 +1,12 @@
 /** Gives groups the translated offsets that group sync has withheld (sync/groups/withheldOffsets.ts). It needs only the target. */
 import { Effect } from "effect"
-import { planAhead, planRelease, type WithheldOffset, type WithheldTopic } from "../../../flow/state/groups.ts"
+import {
+  planAhead,
+  planLateMove,
+  planRelease,
+  type WithheldOffset,
+  type WithheldTopic
+} from "../../../flow/state/groups.ts"
 import { findTopics } from "../../../kafka/admin/findTopics.ts"
 import { type GroupPosition, readGroupOffsets } from "../../../kafka/admin/groupOffsets.ts"
 import { listAllGroups } from "../../../kafka/admin/groups.ts"
@@ -65,6 +71,7 @@ export const commitWithheld = Effect.fnUntraced(
         const read = new Set(planned.map(({ at }) => at.topic))
         yield* sender.write([
           ...planRelease(sender.records, id, [...current.values()]),
+          ...planLateMove(sender.records, id, [...read]),
           ...[...read].flatMap((topic) => planAhead(sender.records, { group: id, topic, offsets: [] }))
         ])
       }

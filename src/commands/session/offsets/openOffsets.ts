@@ -1,5 +1,5 @@
 /** Translates offsets with a flow's offset map. It writes only if the request asks for a commit. */
-import { Clock, Effect } from "effect"
+import { Effect } from "effect"
 import { FlowStopped, type OpenError } from "../../../flow/errors.ts"
 import { type OffsetRow, toRow } from "../../../sync/groups/offsetRow.ts"
 import type { ReadContext } from "../context.ts"
@@ -19,7 +19,6 @@ import { isRetriable } from "../../../kafka/wire/retry.ts"
 import { listNamedTopics } from "../../../topics/storedTopics.ts"
 import { readMirroredTopics } from "../read/mirroredTopics.ts"
 import { readCommands } from "../../../flow/state/flowCommands.ts"
-import { planHandOver } from "../../../flow/state/groups.ts"
 import { findLastGuarantee } from "../../../flow/state/periods.ts"
 
 // Reads a flow's state from its target alone, so that offsets can be translated while the source is down.
@@ -96,12 +95,6 @@ const translateGroups = Effect.fnUntraced(
       return yield* new FlowStopped({
         what: `"${flow.source}" has no group ${only} that consumes topics, or the mirror may not DESCRIBE it`
       })
-    }
-    const isHandedOver = commit && as === undefined && offsets.every(({ state }) => state === "synced")
-    if (only !== null && isHandedOver && offsets.length > 0) {
-      const { controlLog } = opened.synced
-      const handOver = { command: `at ${yield* Clock.currentTimeMillis}`, isLocal: false }
-      yield* controlLog.write(planHandOver(controlLog.cached(), only, handOver))
     }
     return offsets.map((offset) => toRow(flow.name, { ...offset, group: as ?? offset.group }))
   }

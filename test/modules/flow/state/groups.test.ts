@@ -48,7 +48,7 @@ it("a command can hand over a group that it has left alone, but only a later com
   assert.isTrue(isLocal(handOver("first", false), handOver("second", true)))
 })
 
-it("a release ends the verdict in both directions, and drops the withheld offsets", () => {
+it("a release ends the verdict in its own direction only, and drops the withheld offsets", () => {
   const groups = readStoredGroups(store(
     planLocalVerdict("app", VERDICT),
     handOver("first", true),
@@ -57,7 +57,7 @@ it("a release ends the verdict in both directions, and drops the withheld offset
   ))
   assert.isEmpty(groups.listLocalVerdicts())
   assert.isEmpty(groups.listWithheld())
-  assert.deepStrictEqual(groups.findHandOver("app"), { command: "first", isLocal: false })
+  assert.deepStrictEqual(groups.findHandOver("app"), { command: "first", isLocal: true })
 })
 
 it("a group that is no longer synced is not ahead, and keeps its other records while either cluster has it", () => {

@@ -1,9 +1,11 @@
 /** With prefixed names, an application that has failed over is synced again after each way of failing back. */
 import { assert, describe } from "@effect/vitest"
 import { Effect } from "effect"
+import { makeControlLog } from "../../../../src/flow/control/controlLog.ts"
+import { deleteGroup } from "../../../../src/kafka/admin/groups.ts"
 import { commitOffset, offsetKey } from "../../../kit/embedded/model/groupOffsets.ts"
 import { itVirtual } from "../../../kit/virtualTime.ts"
-import { makeRecoveryWorld, type World } from "../../commands/recoveryWorld.ts"
+import { makeRecoveryWorld, watchVerdict, type World } from "../../commands/recoveryWorld.ts"
 
 type Site = World["east"]
 
@@ -101,12 +103,17 @@ describe("with a flow each way", () => {
       }))
   }
 
-  itVirtual("the other flow syncs an application that offsets translate has moved", () =>
-    Effect.gen(function*() {
-      const world = yield* start
-      yield* world.run(`offsets translate --flow ${world.forth} --group app --commit`)
-      assert.strictEqual(yield* advance(world, "west", "app", "wx"), "")
-    }))
+  itVirtual(
+    "the other flow syncs an application that has moved without promote, after a repair of its own direction",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* start
+        yield* world.run(`offsets translate --flow ${world.forth} --group app --commit`)
+        assert.strictEqual(yield* advance(world, "west", "app", "wx"), "wx")
+        yield* world.run(`offsets translate --flow back --group app --commit --rewind`)
+        assert.strictEqual(yield* advance(world, "west", "app", "y"), "")
+      })
+  )
 
   itVirtual(
     "each flow syncs an application again after it has moved there and back twice",
@@ -139,6 +146,78 @@ describe("with a flow each way", () => {
         assert.strictEqual(yield* advance(world, "west", "app", "w"), "w")
         yield* world.run(`promote --force --flow ${world.forth}`)
         assert.strictEqual(yield* advance(world, "west", "app", "x"), "wx")
+      })
+  )
+})
+
+describe("a job on east whose group id a test has used on west", () => {
+  /** The job has yet to read "w" and "x" of west.orders, whose originals the test has read. */
+  const start = Effect.gen(function*() {
+    const world = yield* makeWorld()
+    const { east, west } = world
+    west.write("orders", "uv")
+    yield* world.addOppositeFlow
+    yield* world.catchUp
+    yield* readAll(east, "app", "west.orders")
+    west.write("orders", "wx")
+    east.write("orders", "de")
+    yield* world.catchUp
+    for (const topic of ["orders", "east.orders"]) yield* readAll(west, "app", topic)
+    yield* world.catchUp
+    return world
+  })
+
+  const findUnready = Effect.fnUntraced(function*(world: World, flowIndex: number) {
+    const isUnready = ({ code }) => code === "group-not-ready"
+    const awaitVerdict = yield* watchVerdict(world, flowIndex)
+    const { findings } = yield* awaitVerdict(false, (flow) => flow.failover.findings.some(isUnready))
+    return findings.find(isUnready)!
+  })
+
+  const assertJobUnmoved = Effect.fnUntraced(function*({ catchUp, east }: World) {
+    yield* catchUp
+    assert.strictEqual(east.unread("app", "west.orders"), "wx")
+  })
+
+  itVirtual("keeps its offsets on east after the printed rewind", () =>
+    Effect.gen(function*() {
+      const world = yield* start
+      yield* world.follow(yield* Effect.scoped(findUnready(world, 0)))
+      assert.strictEqual(world.west.unread("app", "east.orders"), "de")
+      yield* assertJobUnmoved(world)
+    }))
+
+  itVirtual("keeps them after a rewind that follows a promotion which was called off", () =>
+    Effect.gen(function*() {
+      const world = yield* start
+      yield* world.run(`promote --force --flow ${world.forth}`)
+      yield* world.run(`resume --flow ${world.forth}`)
+      yield* world.run(`offsets translate --flow ${world.forth} --group app --commit --rewind`)
+      yield* assertJobUnmoved(world)
+    }))
+
+  itVirtual("keeps them after a rewind with 0.13.0, which has stored a hand-over", () =>
+    Effect.gen(function*() {
+      const world = yield* start
+      const target = yield* world.west.cluster("mirror")
+      const controlLog = yield* makeControlLog({ target, flow: world.forth, log: () => {} })
+      yield* controlLog.write([[`["hand-over","app"]`, `{"command":"at 1799000000000","isLocal":false}`]])
+      yield* assertJobUnmoved(world)
+    }))
+
+  itVirtual(
+    "is synced again, and leaves both flows ready, by the remedy of the flow from west",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* start
+        const { remedies } = yield* Effect.scoped(findUnready(world, 1))
+        assert.isTrue(remedies.some(({ text }) => text.endsWith(`delete the group on "west"`)))
+        yield* deleteGroup(yield* world.west.cluster("operator"), "app")
+        yield* assertJobUnmoved(world)
+        assert.strictEqual(world.west.unread("app", "east.orders"), "de")
+        for (const flowIndex of [0, 1]) {
+          yield* Effect.scoped(Effect.flatMap(watchVerdict(world, flowIndex), (awaitVerdict) => awaitVerdict(true)))
+        }
       })
   )
 })
