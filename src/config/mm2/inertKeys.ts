@@ -24,7 +24,7 @@ export const findIntendedName = (name: string, known: ReadonlyArray<string>): st
 export const ignoreUnknown = (section: Section, from: Property, intended: string | null): void => {
   const hint = /^["']/.test(from.key)
     ? "; in a properties file, quotes are part of the key"
-    : intended === null
+    : intended === null || intended === from.key
     ? ""
     : `; did you mean "${intended}"?`
   // A line without a key may be the rest of a password or private key that lacks its backslash.

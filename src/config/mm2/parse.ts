@@ -20,6 +20,11 @@ export const problemAt = (
   hints: Hints = {}
 ): ConfigProblem => problem(key, what, { ...hints, line })
 
+/** Either kind of file may have a stray line of the other. Only a connector's gives the source's address without an alias. */
+const isDedicated = (properties: ReadonlyArray<Property>): boolean =>
+  findProperty(properties, "clusters") !== undefined &&
+  findProperty(properties, "source.cluster.bootstrap.servers") === undefined
+
 const parseProperties = (text: string): Mm2File => {
   const { entries, lines, malformed } = readProperties(text)
   const properties = [...entries].map(([key, value]): Property => ({
@@ -30,7 +35,9 @@ const parseProperties = (text: string): Mm2File => {
   const problems = malformed.map((line) => problem("", `has a malformed \\u escape at line ${line}`, { line }))
   const type = findProperty(properties, "connector.class")
   const kind = findConnectorKind(type?.value ?? "")
-  if (type === undefined || kind === undefined) return { style: "dedicated", properties, problems }
+  if (type === undefined || kind === undefined || isDedicated(properties)) {
+    return { style: "dedicated", properties, problems }
+  }
   const findings: FileFindings = { problems, ignored: [], warnings: [] }
   const id = findProperty(properties, "name")?.value
   const connector = { kind, name: "the connector", id, line: type.line, isRunning: true, config: properties }

@@ -46,6 +46,28 @@ describe("a properties file", () => {
       }
     }))
 
+  it.effect.each(["Source", "Checkpoint"])(
+    "of dedicated mode runs with a stray line that names the %s connector",
+    (kind) =>
+      Effect.gen(function*() {
+        const text = `${BASE}connector.class = ${MIRROR}.Mirror${kind}Connector\n`
+        const loaded = yield* loadProperties(text)
+        assert.deepStrictEqual(loaded.config?.flows, (yield* loadProperties(BASE)).config?.flows)
+        assert.deepStrictEqual([flowOf(loaded).source, flowOf(loaded).target], ["east", "west"])
+        assert.include(renderYaml(importText(text).draft, "mm2.properties"), "connector.class (line 5)")
+      })
+  )
+
+  it.effect("of a connector runs with stray lines of dedicated mode, and suggests no key for itself", () =>
+    Effect.gen(function*() {
+      const stray = { clusters: "old, new", "old.bootstrap.servers": "127.0.0.1:19092" }
+      const all = { "connector.class": `${MIRROR}.MirrorSourceConnector`, ...CONFIG, ...stray }
+      const loaded = yield* loadProperties(Object.entries(all).map(([key, value]) => `${key} = ${value}\n`).join(""))
+      assert.deepStrictEqual(flowOf(loaded).topics, ["invoices"])
+      assert.include(warningsOf(loaded), "old.bootstrap.servers has no effect")
+      assert.notInclude(warningsOf(loaded), "did you mean \"old.bootstrap.servers\"")
+    }))
+
   it.effect("runs with quotes in clusters and with a comment after false", () =>
     Effect.gen(function*() {
       for (const list of ["\"east, west\"", "'east', 'west'"]) {
