@@ -47,9 +47,10 @@ import { findUnmirroredHeartbeats } from "./unmirroredHeartbeats.ts"
 import { findUnstartedTopics } from "./unstartedTopics.ts"
 import { makePermission } from "./permission.ts"
 import { type Identities, planRemoteTopic, planSourceCluster, readIdentities } from "../flow/state/identities.ts"
-import { planSkipToStart, planTopicStart } from "../flow/state/starts.ts"
+import { planInheritedStart, planSkipToStart, planTopicStart } from "../flow/state/starts.ts"
 import { findLogStarts, planAccountedStarts } from "../flow/state/storedGaps.ts"
 import { readHistory } from "../flow/state/topicHistory.ts"
+import { readInheritedStarts } from "./inheritedStarts.ts"
 import { findRefilledSources } from "./refilledSources.ts"
 
 interface Lookup extends Omit<ConnectedFlow, "chain"> {
@@ -226,6 +227,7 @@ const makeStartRecords = Effect.fnUntraced(function*(
   const candidates = [...of("new"), ...deferred]
   const startsLate = candidates.some((topic) => isUnseen(topic) && startOf(topic.source) !== "earliest")
   const begun = startsLate ? yield* readBegunPartitions(options) : new Set<string>()
+  const inherited = yield* readInheritedStarts(options, isFirst ? candidates.filter(isUnseen) : [])
   const unseen = candidates.filter(isUnseen)
   // At start-up, a guard has reported the topics that are mirrored.
   const unreported = isFirst ? deferred.filter(isUnseen) : unseen
@@ -233,10 +235,13 @@ const makeStartRecords = Effect.fnUntraced(function*(
     log("warn", describeForLog(conflict))
   }
   const starts = yield* resolveStartOffsets(source, unseen, startOf)
-  const resolveStart = ({ partitions, source: name }: MirroredTopic) =>
-    startOf(name) === "earliest"
-      ? "earliest"
-      : partitionNames(name, partitions).map((at) => begun.has(at) ? null : starts.get(at) ?? null)
+  const resolveStart = ({ partitions, source: name, sourceId }: MirroredTopic) => {
+    const isEarliest = startOf(name) === "earliest"
+    const inGroup = inherited.get(sourceId)
+    if (isEarliest && inGroup === undefined) return "earliest"
+    const findConfigured = (at: string) => isEarliest ? 0 : begun.has(at) ? null : starts.get(at) ?? null
+    return partitionNames(name, partitions).map((at) => inGroup?.get(at)?.offset ?? findConfigured(at))
+  }
   const planSkip = (topic: MirroredTopic): ReadonlyArray<ControlRecord> => {
     const start = readStored(topic) ?? resolveStart(topic)
     if (!mustSkip || typeof start === "string") return []
@@ -244,6 +249,7 @@ const makeStartRecords = Effect.fnUntraced(function*(
   }
   return [
     ...unseen.map((topic) => planTopicStart(topic.sourceId, resolveStart(topic))),
+    ...unseen.flatMap(({ sourceId }) => inherited.has(sourceId) ? [planInheritedStart(sourceId)] : []),
     ...of("new").flatMap(planSkip),
     ...of("recreated").flatMap((topic) => [
       planTopicStart(topic.sourceId, "earliest"),

@@ -39,11 +39,11 @@ import { poll } from "../../kafka/wire/poll.ts"
 import type { FlowSession } from "../session/flowSession.ts"
 import { between, endOf, intersect, type RangeSet } from "../../util/offsetRanges.ts"
 import { readSessionLedger } from "../session/read/flowParts.ts"
-import { firstOffsetToMirror } from "../../flow/state/starts.ts"
+import { findInheritedStart, firstOffsetToMirror } from "../../flow/state/starts.ts"
 
 // Decides which offsets of a source partition must be on the target, from the flow's group, ledger and control topic.
 //
-// An offset that the ledger records as mirrored is always required, whatever the group's offset or the current settings.
+// An offset that the ledger records as mirrored is required unless it precedes an inherited start, whatever the group's offset or the current settings.
 
 export interface PartitionEvidence {
   /** The group has processed all offsets below this one. */
@@ -56,6 +56,8 @@ export interface PartitionEvidence {
   readonly isLedgerComplete: boolean
   /** The start offset that the flow stored when it discovered the partition, or null if unknown. */
   readonly storedStart: number | null
+  /** Where the flow has taken over an application's group. The ledger lists the offsets before that, although they have no copies. */
+  readonly inheritedStart: number | null
   /** auto.offset.reset is currently earliest. */
   readonly earliest: boolean
 }
@@ -76,8 +78,10 @@ export interface RequiredOffsets {
  * may have been rewound since, which only a ledger shows. A ledger that began with an existing group records everything from
  * offset 0 as mirrored, so it shows no start either.
  */
-const findFlowStart = ({ done, earliest, isLedgerComplete, storedStart }: PartitionEvidence): number | null => {
+const findFlowStart = (evidence: PartitionEvidence): number | null => {
+  const { done, earliest, inheritedStart, isLedgerComplete, storedStart } = evidence
   if (storedStart === 0) return 0
+  if (inheritedStart !== null) return inheritedStart
   const first = Math.min(storedStart ?? Infinity, done[0]?.first ?? Infinity)
   if (isLedgerComplete && first > 0 && first < Infinity) return first
   return earliest ? 0 : null
@@ -193,16 +197,17 @@ const readRequiredOffsets = (
         isGrowing: request.options.growingTopics?.has(topic) === true,
         done: ledger?.of({ topic, topicId, partition }).done ?? [],
         storedStart: firstOffsetToMirror(controlRecords, startOf(flow, topic), { topicId, partition }),
+        inheritedStart: findInheritedStart(controlRecords, { topic, topicId, partition }),
         earliest: startOf(flow, topic) === "earliest"
       }))
     )
     // Without group offsets or ledger entries, another mirror may have written the target, so every offset is required.
     const showsProgress = at !== null || (isLedgerComplete && all.some(({ done }) => done.length > 0))
     const isProgressUnknown = !showsProgress && request.options.hasFlowRun !== true
-    const required = all.map(({ done, earliest, isGrowing, name, storedStart }) => {
+    const required = all.map(({ isGrowing, name, ...evidence }) => {
       const end = ends.get(name) ?? 0
       const position = isProgressUnknown ? end : at?.get(name)?.position ?? 0
-      const offsets = findRequiredOffsets({ position, end, done, isLedgerComplete, storedStart, earliest })
+      const offsets = findRequiredOffsets({ ...evidence, position, end, isLedgerComplete })
       return [name, isGrowing ? { ...offsets, backlog: [] } : offsets] as const
     })
     return { required: new Map(required), isProgressUnknown, isLedgerUnread: reading.kind === "unreadable" }

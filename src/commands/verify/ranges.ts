@@ -49,7 +49,7 @@ export interface ComparedRange extends LogRange {
   readonly backlog: RangeSet
   /** The log start offset, at or below `from`. */
   readonly logStart: number
-  /** The flow's first offset (auto.offset.reset). If null, it is inferred from the target's first records. */
+  /** The flow's first offset. If null, it is inferred from the target's first records. */
   readonly flowStart: number | null
   /** True if the config accepts a target that lacks the oldest records (on.target.recreated or on.target.renamed). */
   readonly acceptsMissingStart: boolean
@@ -90,8 +90,7 @@ export interface ComparedRange extends LogRange {
 /** Drops the offsets before the flow's first offset. */
 export const trimToFlowStart = (range: ComparedRange): ComparedRange => {
   if (range.flowStart === null || range.flowStart <= range.from) return range
-  const note =
-    `the flow started at source offset ${range.flowStart} (auto.offset.reset): earlier records are not compared`
+  const note = `the flow started at source offset ${range.flowStart}: earlier records are not compared`
   return { ...range, from: Math.min(range.flowStart, range.to), notes: [...range.notes, note] }
 }
 

@@ -2,7 +2,13 @@
 import type { ControlRecord, ControlRecords } from "../control/recordKind.ts"
 import type { SourcePartition } from "../../kafka/wire/partitionName.ts"
 import { findReplay } from "./replays.ts"
-import { LedgerGroupRecord, SkipToStartRecord, StartPositionRecord, type StoredStart } from "./topicRecords.ts"
+import {
+  InheritedStartRecord,
+  LedgerGroupRecord,
+  SkipToStartRecord,
+  StartPositionRecord,
+  type StoredStart
+} from "./topicRecords.ts"
 import { listReplayHistory } from "./upgrade.ts"
 
 /**
@@ -39,6 +45,12 @@ export const findLowestStart = (records: ControlRecords, at: SourcePartition): n
     findStartOffsets(records, at.topicId)[at.partition] ?? 0,
     ...listReplayHistory(findReplay(records, at)).map(({ from }) => from ?? 0)
   )
+
+/** `findLowestStart`, if the flow has taken over a group that had read the topic. Null otherwise. */
+export const findInheritedStart = (records: ControlRecords, at: SourcePartition): number | null =>
+  InheritedStartRecord.get(records, [at.topicId]) === undefined ? null : findLowestStart(records, at)
+
+export const planInheritedStart = (topicId: string): ControlRecord => InheritedStartRecord.make([topicId], true)
 
 /** `findStartOffsets` for all topics, by id. */
 export const indexStartOffsets = (records: ControlRecords): ReadonlyMap<string, ReadonlyArray<number | null>> =>

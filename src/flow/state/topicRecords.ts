@@ -55,12 +55,21 @@ export const OwnershipRecord = defineKind(
 
 /**
  * [source topic id]: where mirroring started, whatever is configured later. It holds the offsets that `latest` or
- * `by_duration` meant at that time (null: unknown). For other policies it holds the value of auto.offset.reset.
+ * `by_duration` meant at that time (null: unknown), or those of a group that the flow has taken over. Otherwise it holds
+ * the value of auto.offset.reset.
  */
 export const StartPositionRecord = defineKind(
   "beginning",
   OnePart,
   Schema.Union([json(KnownOffsets), Text]),
+  withTopic("source topic id", 0)
+)
+
+/** [source topic id]: the stored start has the offsets of a group that the flow has taken over (topics/inheritedStarts.ts). */
+export const InheritedStartRecord = defineKind(
+  "inherited-start",
+  OnePart,
+  json(Schema.Literal(true)),
   withTopic("source topic id", 0)
 )
 

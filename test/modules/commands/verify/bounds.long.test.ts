@@ -274,3 +274,50 @@ describe("verify does not wait for a share group in a partition without records 
       assert.deepStrictEqual(flows[0]!.partitions.map(({ backlog, equal }) => [equal, backlog]), [[true, 0], [true, 0]])
     }))
 })
+
+describe.each([
+  { "group.protocol": "consumer" },
+  { "group.protocol": "share" },
+  { "group.protocol": "consumer", "delivery.guarantee": "at-least-once" },
+  { "group.protocol": "consumer", ...LATEST }
+])("verify, for a flow with %j that has taken over an application's group,", (settings) => {
+  /** The application has read the first three records. The flow needs on.target.recreated only for its first start. */
+  const takeOver = Effect.gen(function*() {
+    const world = yield* makeFlowWorld(settings)
+    world.east.createTopic("orders")
+    world.append("orders", 0, "read-0", "read-1", "read-2")
+    const at = { topic: "orders", partition: 0, offset: 3, metadata: "" }
+    yield* alterGroupOffsets(yield* world.east.cluster("app"), "flow", settings["group.protocol"], [at])
+    yield* mirrorEach(world, { "on.target.recreated": "continue" }, "fourth")
+    yield* mirrorEach(world, {}, "fifth")
+    assert.deepStrictEqual(world.values("east.orders"), ["fifth", "fourth"])
+    return world
+  })
+
+  itVirtual(
+    "begins at the group's offset, and finds the loss of the first record from there",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* takeOver
+        assert.deepInclude(found(yield* verified(world)), { equal: true, lost: [] })
+        lose(world, "fourth")
+        assert.deepInclude(found(yield* verified(world)), { equal: false, lost: [3] })
+      })
+  )
+})
+
+itVirtual(
+  "verify calls the records lost that a new flow's group has passed, unless the operator has accepted that",
+  () =>
+    Effect.gen(function*() {
+      const world = yield* makeFlowWorld({ "group.protocol": "consumer", topics: ["other"] })
+      for (const topic of ["orders", "other"]) world.east.createTopic(topic)
+      world.append("orders", 0, "passed", "second")
+      yield* world.runAs({}, caughtUp)
+      const at = { topic: "orders", partition: 0, offset: 1, metadata: "" }
+      yield* alterGroupOffsets(yield* world.east.cluster("app"), "flow", "consumer", [at])
+      const both = { topics: ["orders", "other"], "delivery.guarantee": "at-least-once" }
+      yield* world.runAs(both, caughtUp)
+      assert.deepInclude(found(yield* verified(world, both)), { equal: false, lost: [0] })
+    })
+)
