@@ -4,6 +4,13 @@
  */
 import { Effect } from "effect"
 import { type ConfigValues, describeTopicConfigs, valuesOf } from "../kafka/admin/describeConfigs.ts"
+import {
+  DIFFERENCE_LIMIT,
+  findUnlimitedValue,
+  FUTURE_LIMIT,
+  isUnlimited,
+  PAST_LIMIT
+} from "../kafka/admin/timestampLimits.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
 import type { RecordRefused } from "../txn/producer/produceErrors.ts"
 import { formatBytes } from "../util/byteSize.ts"
@@ -14,7 +21,6 @@ import type { Advice } from "../flow/findings/finding.ts"
 import type { LocatedRecord } from "./transforms/transform.ts"
 
 const DESCRIBE_TIMEOUT_MS = 5_000
-const UNLIMITED_MS = "9223372036854775807"
 
 /** Reads a topic's configs to explain a rejected record. They are optional, so a failure returns an empty map. */
 export const readTopicConfigs = (target: Cluster, topic: string): Effect.Effect<ConfigValues> =>
@@ -104,27 +110,31 @@ const explainSize = (rejection: Rejection, configName: string): Explanation => {
 }
 
 const TIMESTAMP_LIMITS = [
-  { name: "message.timestamp.after.max.ms", measure: (aheadMs: number) => aheadMs },
-  { name: "message.timestamp.before.max.ms", measure: (aheadMs: number) => -aheadMs },
+  { name: FUTURE_LIMIT, measure: (aheadMs: number) => aheadMs },
+  { name: PAST_LIMIT, measure: (aheadMs: number) => -aheadMs },
   // Brokers before Kafka 3.6 have one config for both directions.
-  { name: "message.timestamp.difference.max.ms", measure: Math.abs }
+  { name: DIFFERENCE_LIMIT, measure: Math.abs }
 ]
 
 /** The broker judges by its own clock. If the timestamp is within the limits by this machine's, any of them may be the cause. */
 const explainTimestamp = (rejection: Rejection): Explanation => {
   const { configs, error: { topic }, wallMs, record: { timestamp } } = rejection
   const aheadMs = Number(timestamp) - Number(wallMs)
-  const finite = TIMESTAMP_LIMITS.filter(({ name }) => Number(configs.get(name)) < Number.MAX_SAFE_INTEGER)
-  const exceeded = finite.filter(({ measure, name }) => measure(aheadMs) > Number(configs.get(name)))
+  const finite = TIMESTAMP_LIMITS.filter(({ name }) => configs.has(name) && !isUnlimited(configs.get(name)))
+  const exceeded = TIMESTAMP_LIMITS.filter(({ measure, name }) => measure(aheadMs) > Number(configs.get(name)))
   const isSkewed = finite.length > 0 && exceeded.length === 0
-  const suspects = finite.length === 0 ? TIMESTAMP_LIMITS.slice(0, 2) : isSkewed ? finite : exceeded
+  const suspects = exceeded.length > 0 ? exceeded : isSkewed ? finite : TIMESTAMP_LIMITS.slice(0, 2)
   const names = suspects.map(({ name }) => name)
   const limits = names.map((name) => configs.has(name) ? `${name} (${configs.get(name)})` : name).join(" or ")
   const original = findOriginal(rejection)?.record.timestamp ?? timestamp
   const date = new Date(Number(timestamp)).toJSON() ?? timestamp
   const origin = original === timestamp ? "" : " from a transform"
   const cause = `has the timestamp ${date}${origin}, outside ${limits} of ${topic}`
-  const raise = `${names.join(" and ")} of ${topic} on the target (${UNLIMITED_MS} means no limit)`
+  const highest = findUnlimitedValue(configs)
+  if (aheadMs > Number(highest)) {
+    return [cause, "No limit of the target admits it. Correct the timestamp with a transform"]
+  }
+  const raise = `${names.join(" and ")} of ${topic} on the target (${highest} means no limit)`
   return isSkewed
     ? [`${cause} by the broker's clock, but not by this machine's`, `Correct the broker's clock, or raise ${raise}`]
     : [cause, `Raise ${raise}`]

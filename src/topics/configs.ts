@@ -14,15 +14,13 @@ import { type ConfigValues, TOPIC_OVERRIDE, type DescribedConfig, valuesOf } fro
 import { compilePatterns } from "../config/pattern.ts"
 import type { ControlSettings } from "../config/controlSettings.ts"
 import {
-  CLEANUP_POLICY,
   DIFFERENCE_LIMIT,
   FUTURE_LIMIT,
-  isStricter,
   isTimestampLimit,
   PAST_LIMIT,
-  TOPIC_LIMITS,
   UNLIMITED
-} from "./topicLimits.ts"
+} from "../kafka/admin/timestampLimits.ts"
+import { CLEANUP_POLICY, isStricter, TOPIC_LIMITS } from "./topicLimits.ts"
 import { chooseFloors, type FloorSettings, raiseToFloor } from "./retentionFloor.ts"
 
 export const TIMESTAMP_TYPE = "message.timestamp.type"

@@ -11,14 +11,8 @@ import { type ConfigChange, type ConfigRules, makeConfigRules } from "./configs.
 import type { ConnectedFlow } from "./connectedFlow.ts"
 import { isHeartbeatTopic } from "../flow/heartbeatTopics.ts"
 import type { MirroredTopic } from "./selectTopics.ts"
-import {
-  CLEANUP_POLICY,
-  deletesMore,
-  DIFFERENCE_LIMIT,
-  isStricter,
-  listAnyTimestamp,
-  UNLIMITED
-} from "./topicLimits.ts"
+import { DIFFERENCE_LIMIT, listAnyTimestamp, UNLIMITED } from "../kafka/admin/timestampLimits.ts"
+import { CLEANUP_POLICY, deletesMore, isStricter } from "./topicLimits.ts"
 
 /** Heartbeats are compacted, which must not make the flow keep every dead-letter record for ever. */
 export const omitHeartbeats = (flow: ResolvedFlow, topics: ReadonlyArray<MirroredTopic>) =>

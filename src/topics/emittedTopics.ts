@@ -5,7 +5,8 @@ import { readTopicDefaults } from "../kafka/admin/createTopics.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
 import { checkpointsTopic, offsetSyncsTopic } from "./naming.ts"
 import { HEARTBEATS } from "../flow/heartbeatTopics.ts"
-import { CLEANUP_POLICY, listAnyTimestamp } from "./topicLimits.ts"
+import { listAnyTimestamp } from "../kafka/admin/timestampLimits.ts"
+import { CLEANUP_POLICY } from "./topicLimits.ts"
 
 export interface EmittedTopic {
   readonly end: "source" | "target"

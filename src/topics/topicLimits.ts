@@ -1,22 +1,7 @@
 /** The topic configs that decide which records a topic keeps or accepts, and how their values compare. Pure. */
+import { DIFFERENCE_LIMIT, FUTURE_LIMIT, isEquivalent, PAST_LIMIT, UNLIMITED } from "../kafka/admin/timestampLimits.ts"
 
 export const CLEANUP_POLICY = "cleanup.policy"
-export const FUTURE_LIMIT = "message.timestamp.after.max.ms"
-export const PAST_LIMIT = "message.timestamp.before.max.ms"
-/** Brokers before Kafka 3.6 have only this limit, for both directions. Kafka 4.0 has removed it. */
-export const DIFFERENCE_LIMIT = "message.timestamp.difference.max.ms"
-export const UNLIMITED = "9223372036854775807"
-
-export const isTimestampLimit = (name: string): boolean =>
-  name === FUTURE_LIMIT || name === PAST_LIMIT || name === DIFFERENCE_LIMIT
-
-/**
- * The configs under which a topic accepts any timestamp. From Kafka 3.6 to 3.9 the older limit applies wherever a newer one is
- * unlimited. `defaults` show which limits the cluster knows. If it reports none, it rejects those that it lacks.
- */
-export const listAnyTimestamp = (defaults: ReadonlyMap<string, string>) =>
-  [FUTURE_LIMIT, PAST_LIMIT, DIFFERENCE_LIMIT].filter((name) => defaults.size === 0 || defaults.has(name))
-    .map((name) => ({ name, value: UNLIMITED }))
 
 export interface TopicLimit {
   /** Too low a "retention" limit deletes records. Too low an "acceptance" limit rejects them. */
@@ -42,7 +27,7 @@ const parseAmount = (value: string): number => Number(value) < 0 ? Infinity : Nu
 
 /** Whether a topic with `value` deletes or rejects a record that a topic with `other` keeps. False if one is unknown. */
 export const isStricter = (name: string, value: string | null, other: string | null): boolean =>
-  value !== null && other !== null && TOPIC_LIMITS.has(name) &&
+  value !== null && other !== null && TOPIC_LIMITS.has(name) && !isEquivalent(name, value, other) &&
   (name === CLEANUP_POLICY
     ? parsePolicies(value).some((policy) => !parsePolicies(other).includes(policy))
     : parseAmount(value) < parseAmount(other))

@@ -209,6 +209,9 @@ const AIVEN: ServiceProfile = {
 
 const REDPANDA_HANDLERS = "https://github.com/redpanda-data/redpanda/blob/d99448713f/src/v/kafka/server/handlers"
 
+/** The milliseconds in 2^63 - 1 nanoseconds. */
+const REDPANDA_DURATION = { max: 9_223_372_036_854, stored: "9223372036854" }
+
 const REDPANDA: ServiceProfile = {
   sources: [
     // The APIs. Each handler's header has its versions.
@@ -216,7 +219,12 @@ const REDPANDA: ServiceProfile = {
     // The configs, the odd replication factors, and the validation, which reports the defaults.
     `${REDPANDA_HANDLERS}/create_topics.cc`,
     // The configs that a change may name, and that have no effect. No response has them.
-    `${REDPANDA_HANDLERS}/topics/types.h`
+    `${REDPANDA_HANDLERS}/topics/types.h`,
+    // A higher timestamp limit is lowered to the longest duration, both for a new topic and in a change.
+    `${REDPANDA_HANDLERS}/topics/types.cc`,
+    `${REDPANDA_HANDLERS}/incremental_alter_configs.cc`,
+    // That duration is also the default of the limit on a record's age.
+    "https://github.com/redpanda-data/redpanda/blob/d99448713f/src/v/config/configuration.cc"
   ],
   assumptions: [
     "The consumer protocol of KIP-848 is switched off, and the default is three replicas.",
@@ -224,7 +232,7 @@ const REDPANDA: ServiceProfile = {
     "Transactions and offsets behave as in Kafka 3, although Redpanda has its own implementation of them."
   ],
   brokers: 3,
-  brokerConfigs: { "default.replication.factor": "3" },
+  brokerConfigs: { "default.replication.factor": "3", "message.timestamp.before.max.ms": REDPANDA_DURATION.stored },
   apis: {
     ...CLASSIC_GROUPS,
     transactionVersion: 0,
@@ -272,6 +280,10 @@ const REDPANDA: ServiceProfile = {
       "segment.bytes",
       "segment.ms"
     ],
+    limits: {
+      "message.timestamp.after.max.ms": REDPANDA_DURATION,
+      "message.timestamp.before.max.ms": REDPANDA_DURATION
+    },
     ignoresOtherConfigs: true,
     unreportedConfigs: ["min.insync.replicas", "unclean.leader.election.enable"],
     validatesWithDefaults: true

@@ -7,7 +7,8 @@ import { aboutFlow, aboutTopic, type Finding, makeFinding, type Remedy } from ".
 import { type ConfigPlan, HOLD_REASONS } from "../../sync/configs/configPlan.ts"
 import { type ConfigPair, type HeldChange, isDurability } from "../../topics/configBaseline.ts"
 import type { ConfigChange } from "../../topics/configs.ts"
-import { deletesMore, isTimestampLimit } from "../../topics/topicLimits.ts"
+import { isEquivalent, isTimestampLimit } from "../../kafka/admin/timestampLimits.ts"
+import { deletesMore } from "../../topics/topicLimits.ts"
 import type { ComparedTopic, ConfigComparison } from "./configs.ts"
 import { makeAdminCommand, makeTopicConfigCommand } from "../../flow/findings/adminCommand.ts"
 
@@ -90,7 +91,7 @@ const reportFloored = (sides: Sides, topic: ComparedTopic, { pairs }: ConfigPlan
 /** The differences that no sync will remove. Replication throttles name the brokers of their own cluster. */
 const listLasting = ({ changes, floored, held, pairs }: ConfigPlan) =>
   [...pairs].filter(([name, { source, target }]) =>
-    source.value !== target.value && (target.value !== null || source.isOverride) &&
+    !isEquivalent(name, source.value, target.value) && (target.value !== null || source.isOverride) &&
     !name.endsWith(".throttled.replicas") && ![...changes, ...held, ...floored].some((change) => change.name === name)
   )
 

@@ -16,7 +16,13 @@ import { listTopics } from "../../util/plural.ts"
 import { isRerouted } from "../../mirror/transforms/routed.ts"
 import { APPEND_TIME, CREATE_TIME, makeConfigRules, TIMESTAMP_TYPE } from "../../topics/configs.ts"
 import type { MirroredTopic } from "../../topics/selectTopics.ts"
-import { FUTURE_LIMIT, PAST_LIMIT, UNLIMITED } from "../../topics/topicLimits.ts"
+import {
+  findUnlimitedValue,
+  FUTURE_LIMIT,
+  isUnlimited,
+  PAST_LIMIT,
+  UNLIMITED
+} from "../../kafka/admin/timestampLimits.ts"
 import type { Facts } from "./facts.ts"
 import { readHistory } from "../../flow/state/topicHistory.ts"
 import { groupBy } from "../../util/groupBy.ts"
@@ -43,12 +49,12 @@ export const compareTimestampConfigs = (
   }
   return LIMITS.filter((name) => !isSynced(name)).flatMap((name): ReadonlyArray<TimestampDifference> => {
     const targetLimit = target.get(name)
-    if (targetLimit === undefined || Number(targetLimit) >= Number.MAX_SAFE_INTEGER) return []
+    if (targetLimit === undefined || isUnlimited(targetLimit)) return []
     // A source before Kafka 3.6 has no such config.
     const sourceLimit = source.get(name) ?? UNLIMITED
     if (BigInt(sourceLimit) <= BigInt(targetLimit)) return []
     // Every mirror from Kafka 3 to Kafka 4 has these two values, so they are no sign that a producer writes such timestamps.
-    const areDefaults = name === FUTURE_LIMIT && sourceLimit === UNLIMITED && targetLimit === DEFAULT_FUTURE_LIMIT
+    const areDefaults = name === FUTURE_LIMIT && isUnlimited(sourceLimit) && targetLimit === DEFAULT_FUTURE_LIMIT
     const values = `${name} is ${targetLimit} on the target and ${source.get(name) ?? "unknown"} on the source`
     return [{
       code: areDefaults ? "timestamp-defaults-differ" : "timestamps-not-kept",
@@ -57,7 +63,11 @@ export const compareTimestampConfigs = (
         { text: "Raise this config on the target topic, because it is not synced" },
         {
           text: "To raise it for all topics that do not override it",
-          command: makeBrokerConfigCommand(address, `log.${name}`, sourceLimit)
+          command: makeBrokerConfigCommand(
+            address,
+            `log.${name}`,
+            isUnlimited(sourceLimit) ? findUnlimitedValue(target) : sourceLimit
+          )
         }
       ]
     }]

@@ -38,6 +38,7 @@ import {
 } from "./describeConfigs.ts"
 import { pluralize } from "../../util/plural.ts"
 import { DELETION_CHECK_MS } from "./unknownTopics.ts"
+import { isEquivalent } from "./timestampLimits.ts"
 
 export const MIN_ISR = "min.insync.replicas"
 export const UNCLEAN_ELECTION = "unclean.leader.election.enable"
@@ -195,7 +196,9 @@ const isSameValue = (a: string, b: string): boolean => {
 const findAltered = (topic: string, requested: ReadonlyArray<TopicConfig>, effective: ConfigValues) =>
   requested.flatMap(({ name, value }) => {
     const stored = effective.get(name)
-    if (value === null || stored === undefined || isSameValue(stored, value)) return []
+    if (value === null || stored === undefined || isSameValue(stored, value) || isEquivalent(name, stored, value)) {
+      return []
+    }
     return [[name, rejectTopic(topic, `the cluster stores ${name}=${stored} in place of ${value}`)] as const]
   })
 

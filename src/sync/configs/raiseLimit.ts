@@ -12,7 +12,7 @@ import { type ConfigChange, describeConfigChange } from "../../topics/configs.ts
 import type { ConnectedFlow } from "../../topics/connectedFlow.ts"
 import type { FlowTopics } from "../../topics/flowTopics.ts"
 import { makePermission } from "../../topics/permission.ts"
-import { FUTURE_LIMIT, PAST_LIMIT, UNLIMITED } from "../../topics/topicLimits.ts"
+import { findUnlimitedValue, FUTURE_LIMIT, isUnlimited, PAST_LIMIT } from "../../kafka/admin/timestampLimits.ts"
 import type { Log } from "../../util/log.ts"
 
 const SIZE_LIMIT = "max.message.bytes"
@@ -28,13 +28,14 @@ export interface RaiseOptions extends Pick<ConnectedFlow, "clusters" | "controlL
 
 /** Null if a transform may be the cause, or a difference that the config sync ends. */
 const findNeededChange = (rejection: Rejection): ConfigChange | null => {
-  const { bytes, configs, error: { code }, record } = rejection
+  const { bytes, configs, error: { code }, record, wallMs } = rejection
   const raise = (name: string, to: string): ConfigChange => ({ name, from: configs.get(name) ?? null, to })
   const original = findOriginal(rejection)
   if (original === null) return null
   if (code === INVALID_TIMESTAMP) {
-    const isTooNew = configs.get(PAST_LIMIT) === UNLIMITED && record.timestamp === original.record.timestamp
-    return isTooNew ? raise(FUTURE_LIMIT, UNLIMITED) : null
+    const isTooNew = isUnlimited(configs.get(PAST_LIMIT)) && record.timestamp === original.record.timestamp
+    const highest = findUnlimitedValue(configs)
+    return isTooNew && Number(record.timestamp) - wallMs <= Number(highest) ? raise(FUTURE_LIMIT, highest) : null
   }
   const limit = Number(configs.get(SIZE_LIMIT))
   const hasOutgrown = code === MESSAGE_TOO_LARGE && original.batchBytes <= limit && limit < bytes &&

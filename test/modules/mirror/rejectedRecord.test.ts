@@ -78,6 +78,19 @@ it("a timestamp that only the broker's clock excludes is not blamed on the limit
   assert.notInclude(advice, "before.max.ms")
 })
 
+it("the remedy for a timestamp names only a limit that the target stores", () => {
+  const configs = { "message.timestamp.before.max.ms": "9223372036854", "message.timestamp.after.max.ms": "3600000" }
+  const advice = message(32, configs, { sent: { timestamp: 1_799_999_999_000n } })
+  assert.include(
+    advice,
+    "raise message.timestamp.after.max.ms of east.orders on the target (9223372036854 means no limit)"
+  )
+  assert.include(
+    message(32, configs, { sent: { timestamp: 1_800_000_000_000_000n } }),
+    "No limit of the target admits it"
+  )
+})
+
 it("a missing key is blamed only on a compacted topic, and on transforms only if they removed it", () => {
   const compact = { "cleanup.policy": "compact,delete" }
   const source = rec(812, VALUE, null)

@@ -5,6 +5,8 @@ import { describeConfigs } from "../../../src/kafka/wire/messages/describeConfig
 import { TOPIC_AUTHORIZATION_FAILED } from "../../../src/kafka/wire/protocol/errorCodes.ts"
 import { editResponses } from "../../kit/embedded/intercept.ts"
 import { settingOf, settingsOf } from "../../kit/embedded/model/settings.ts"
+import { applyProfiles } from "../../kit/embedded/serviceProfile.ts"
+import { SERVICES } from "../../plan/services.ts"
 import { itVirtual } from "../../kit/virtualTime.ts"
 import { type FlowWorld, makeFlowWorld } from "../service/flowWorld.ts"
 
@@ -128,6 +130,39 @@ describe("timestamps", () => {
         yield* copied
       })
   )
+
+  describe("on Redpanda, which stores a lower value for no limit,", () => {
+    const LONGEST = "9223372036854"
+    const makeRedpandaWorld = Effect.fnUntraced(function*(onSource: Record<string, string>) {
+      const made = yield* makeWorld(onSource, {})
+      const { brokerConfigs, topics } = SERVICES["redpanda"]!
+      applyProfiles(made.world.west, [{
+        topics,
+        brokerConfigs: { ...brokerConfigs, "default.replication.factor": "1" }
+      }])
+      return made
+    })
+
+    itVirtual("are accepted from two hours ahead, if the source has accepted them", () =>
+      Effect.gen(function*() {
+        const { appendAhead, copied, limits, world } = yield* makeRedpandaWorld({})
+        yield* appendAhead(2 * HOUR_MS)
+        yield* world.run
+        yield* copied
+        assert.deepStrictEqual(limits(), [LONGEST, LONGEST])
+      }))
+
+    itVirtual("cause no change and no warning if the source has no limits", () =>
+      Effect.gen(function*() {
+        const { appendAhead, copied, world } = yield* makeRedpandaWorld({ [AFTER]: NONE })
+        yield* appendAhead(24 * HOUR_MS)
+        yield* world.run
+        yield* copied
+        yield* Effect.sleep("10 seconds")
+        assert.deepStrictEqual(world.lines.filter((line) => line.includes("message.timestamp")), [])
+        assert.notInclude(JSON.stringify(yield* world.check({})), "message.timestamp")
+      }))
+  })
 
   itVirtual.each(["new", "existing"])(
     "are kept by a copy that is %s, although the target's default would overwrite them",
