@@ -76,12 +76,11 @@ const isWord = (value: Tree | undefined, word: string): boolean =>
 
 const isEqualOffsets = ({ offsets }: TreeMap): boolean => isWord(offsets, "equal")
 
-const withDependentDefaults = (written: TreeMap): TreeMap => {
-  const isPlacedByKey = isWord(written["partitioning"], "key") || isWord(written["partitioning"], "key-crc32")
-  const raw: TreeMap = { ...isPlacedByKey && { "failover.enabled": false }, ...written }
+const withDependentDefaults = (raw: TreeMap): TreeMap => {
+  const isPlacedByKey = isWord(raw["partitioning"], "key") || isWord(raw["partitioning"], "key-crc32")
   return {
     ...isEqualOffsets(raw) ? EQUAL_DEFAULTS : {},
-    ...isWord(raw["failover.enabled"], "false") ? NO_FAILOVER_DEFAULTS : {},
+    ...isPlacedByKey || isWord(raw["failover.enabled"], "false") ? NO_FAILOVER_DEFAULTS : {},
     ...raw
   }
 }

@@ -7,6 +7,7 @@ import type { DecodedSettings } from "./decode.ts"
 import { type flowSettings, TOPIC_NAME, type GroupProtocol } from "./flowSettings.ts"
 import { nearest } from "./nearest.ts"
 import { isPlacedByKey } from "./partitioning.ts"
+import { findFailoverObstacle } from "./purpose.ts"
 import { compilePatterns } from "./pattern.ts"
 import { describeValue, formatValue, listAllowed, type ConfigProblem, problem } from "./problems.ts"
 import { REGISTRY_URL } from "./registrySettings.ts"
@@ -26,11 +27,15 @@ interface FlowEntry {
   readonly flow: ResolvedFlow
 }
 
-const NO_FAILOVER = "but failover.enabled is false; remove one of them"
+const describeNoFailover = (flow: ResolvedFlow): string | null => {
+  const obstacle = findFailoverObstacle(flow)
+  return obstacle === null ? null : `but ${obstacle} rules out a failover; remove one of them`
+}
 
 const findScopeConflict = (flow: ResolvedFlow): string | null => {
   const { control, replicationPolicy, topicMapping } = flow
-  if (control.writtenFailoverEnabled === false) return NO_FAILOVER
+  const noFailover = describeNoFailover(flow)
+  if (noFailover !== null) return noFailover
   if (!control.syncAcls) return "but sync.topic.acls.enabled is false; remove one of them"
   const needs = "which needs the same topic names on both clusters"
   if (replicationPolicy !== "identity") return `${needs}; set replication.policy: identity`
@@ -74,7 +79,8 @@ const shareTopics = (a: ResolvedFlow, b: ResolvedFlow): boolean => {
 const checkReadOnly = ({ at, flow }: FlowEntry, all: ReadonlyArray<FlowEntry>): ReadonlyArray<ConfigProblem> => {
   if (!flow.control.isStandbyReadOnly) return []
   // Only promote removes the write blocks.
-  if (!flow.isFailoverEnabled) return [problem(`${at}.standby.read.only`, `is true, ${NO_FAILOVER}`)]
+  const noFailover = describeNoFailover(flow)
+  if (noFailover !== null) return [problem(`${at}.standby.read.only`, `is true, ${noFailover}`)]
   if (flow.replicationPolicy !== "identity") return []
   const back = all.find(({ flow: other }) =>
     other.source === flow.target && other.target === flow.source && other.replicationPolicy === "identity" &&

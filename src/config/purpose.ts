@@ -1,20 +1,34 @@
 /** Whether applications may move to a flow's target: `failover.enabled`, or what the flow's other settings show. */
+import { isPlacedByKey } from "./partitioning.ts"
 import type { ResolvedFlow } from "./types.ts"
 
-type PurposeSettings = Pick<ResolvedFlow, "control" | "offsets" | "replicationPolicy">
+type StatedPurpose = Pick<ResolvedFlow, "control" | "partitioning">
+type PurposeSettings = StatedPurpose & Pick<ResolvedFlow, "offsets" | "replicationPolicy">
 
-/** False for a flow that only collects records: it prepares nothing for an application that would follow them. */
-export const resolveFailoverEnabled = ({ control, offsets, replicationPolicy }: PurposeSettings): boolean =>
-  control.writtenFailoverEnabled ??
-    (offsets.syncGroups || offsets.checkpoints || control.syncAcls || control.isStandbyReadOnly ||
-      replicationPolicy === "identity")
+/** The file has `failover.enabled: false`. Only then does the flow check less often, and take a cluster's outage for ordinary. */
+export const isCollecting = ({ control }: Pick<ResolvedFlow, "control">): boolean =>
+  control.writtenFailoverEnabled === false
+
+/** The setting of the file that rules a failover out, as it is written there. Null if there is none. */
+export const findFailoverObstacle = (flow: StatedPurpose): string | null => {
+  if (isPlacedByKey(flow)) return `partitioning: ${flow.partitioning}`
+  return isCollecting(flow) ? "failover.enabled: false" : null
+}
 
 /**
- * The file has `failover.enabled: false`. Screens and checks go by `isFailoverEnabled` alone. This is for what would do harm if it
- * were merely inferred: refusing `promote`, checking less often, and taking a cluster's outage for ordinary.
+ * Screens and checks go by `isFailoverEnabled` alone. This is for what would do harm if a failover were merely unlikely, such as
+ * refusing `promote`.
  */
-export const isFailoverRuledOut = ({ control }: Pick<ResolvedFlow, "control">): boolean =>
-  control.writtenFailoverEnabled === false
+export const isFailoverRuledOut = (flow: StatedPurpose): boolean => findFailoverObstacle(flow) !== null
+
+/** False for a flow that only collects records: it prepares nothing for an application that would follow them. */
+export const resolveFailoverEnabled = (flow: PurposeSettings): boolean => {
+  const { control, offsets, replicationPolicy } = flow
+  if (isFailoverRuledOut(flow)) return false
+  return control.writtenFailoverEnabled ??
+    (offsets.syncGroups || offsets.checkpoints || control.syncAcls || control.isStandbyReadOnly ||
+      replicationPolicy === "identity")
+}
 
 /**
  * The clusters on which the flows without a failover depend. Of a flow's two clusters, that is the one which is linked to more
@@ -22,7 +36,7 @@ export const isFailoverRuledOut = ({ control }: Pick<ResolvedFlow, "control">): 
  * clusters are sites, whose outage is ordinary. Disabled flows count, so that a site's maintenance changes no role.
  */
 export const findCentres = (flows: ReadonlyArray<ResolvedFlow>): ReadonlySet<string> => {
-  const collecting = flows.filter(isFailoverRuledOut)
+  const collecting = flows.filter(isCollecting)
   const links = new Map<string, Set<string>>()
   for (const { source, target } of collecting) {
     links.set(source, (links.get(source) ?? new Set<string>()).add(target))

@@ -7,7 +7,7 @@
  * polled before it grows stale, so an outage wakes the flow.
  */
 import { Clock, Effect } from "effect"
-import { isFailoverRuledOut } from "../config/purpose.ts"
+import { isCollecting } from "../config/purpose.ts"
 import { CurrentPace, PACE_TICK_MS } from "../util/pace.ts"
 import { isLagStale } from "../flow/status/flowState.ts"
 import { Clusters, Control, Flow } from "./services.ts"
@@ -18,7 +18,7 @@ const QUIET_CHECKS = 5
 /** Never ends, unless the flow may fail over. */
 export const watchIdleness = Effect.gen(function*() {
   const { catchUp, flow, state } = yield* Flow
-  if (!isFailoverRuledOut(flow) || catchUp !== null) return
+  if (!isCollecting(flow) || catchUp !== null) return
   const { source, target } = yield* Clusters
   const { follower, leadership } = yield* Control
   const pace = yield* CurrentPace

@@ -6,7 +6,7 @@
  * file: `whileLeading` starts a task when the process becomes the leader, and interrupts it when that ends.
  */
 import { Effect, Fiber } from "effect"
-import { isFailoverRuledOut } from "../config/purpose.ts"
+import { isCollecting } from "../config/purpose.ts"
 import { type ControlTask, runTasks } from "../flow/control/tasks.ts"
 import { runCheck } from "../flow/status/periodicCheck.ts"
 import { watchHangingTransactions } from "./hangingTransactions.ts"
@@ -38,7 +38,7 @@ const checkControlTopic = Effect.gen(function*() {
  */
 const deferToOtherStarts = Effect.gen(function*() {
   const { catchUp, flow } = yield* Flow
-  if (!isFailoverRuledOut(flow) || catchUp !== null) return Effect.void
+  if (!isCollecting(flow) || catchUp !== null) return Effect.void
   return Fiber.join(yield* Effect.forkChild(yield* OtherStarts))
 })
 

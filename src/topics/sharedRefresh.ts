@@ -15,7 +15,7 @@ import { CurrentPace } from "../util/pace.ts"
 import type { ConnectedFlow } from "./connectedFlow.ts"
 import { digestRecentTopics, digestTopics } from "./recentListings.ts"
 import { listStoredRoutes } from "../flow/state/routes.ts"
-import { isFailoverRuledOut } from "../config/purpose.ts"
+import { isCollecting } from "../config/purpose.ts"
 
 /** The leader may be frozen, or have other topics in its file. A refresh also checks what no listing shows, such as loops. */
 const MAX_SKIPPED_MS = 60_000
@@ -51,7 +51,7 @@ export const shareRefresh = (
   )
   const describeTopics = Effect.suspend((): Effect.Effect<string | null, WireError> => {
     if (!isPlain() || controlLog.problem() !== null) return Effect.succeed(null)
-    if (isFailoverRuledOut(flow)) return describeShared
+    if (isCollecting(flow)) return describeShared
     return leads() ? Effect.succeed(null) : describeAsFollower
   })
   let last: { readonly atMs: number; readonly topics: string } | null = null

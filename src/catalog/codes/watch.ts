@@ -25,7 +25,7 @@ export const WATCH_FINDINGS = {
     ...STATE,
     severity: "note",
     about:
-      "`retire` ends a flow with `failover.enabled: false`. The target lacks what the producers have written since the flow last caught up."
+      "`retire` ends a flow that has `failover.enabled: false`, or places records by key. The target lacks what the producers have written since the flow last caught up."
   },
   "retired-unpromoted": {
     ...STATE,

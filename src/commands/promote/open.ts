@@ -1,5 +1,7 @@
 /** Connects to the flows that a `promote` command selects, and determines its scope in each. Changes nothing. */
 import { Effect } from "effect"
+import { isPlacedByKey } from "../../config/partitioning.ts"
+import { findFailoverObstacle, isFailoverRuledOut } from "../../config/purpose.ts"
 import { listDirections } from "../../config/reverseFlow.ts"
 import type { ResolvedFlow } from "../../config/types.ts"
 import { type CommandWords, makeCommand } from "../../flow/findings/commandText.ts"
@@ -215,14 +217,18 @@ const openPromotion = Effect.fnUntraced(function*(command: PromoteCommand, run: 
   return { promotions: [promotion], hidden }
 })
 
-const refuseWithoutFailover = ({ name }: ResolvedFlow): CommandError =>
-  refuse(`flow ${name} has failover.enabled: false. If applications are to move to its target, set that to true`)
+const refuseWithoutFailover = (flow: ResolvedFlow): CommandError => {
+  const remedy = isPlacedByKey(flow)
+    ? "Its offsets cannot be translated. If applications are to move, mirror their topics to a new copy with partitioning: source"
+    : "If applications are to move to its target, set that to true"
+  return refuse(`flow ${flow.name} has ${findFailoverObstacle(flow)}. ${remedy}`)
+}
 
 const selectTargetFlows = ({ config, request }: PromoteCommand) => {
   const { flow, to } = request
   const selected = selectFlows(config, flow)
   // An inferred value refuses nothing: promote can move groups that the flow has never synced.
-  const named = selected.filter(({ control }) => control.writtenFailoverEnabled !== false)
+  const named = selected.filter((one) => !isFailoverRuledOut(one))
   if (named.length === 0 && selected[0] !== undefined) return Effect.fail(refuseWithoutFailover(selected[0]))
   if (to === undefined) return Effect.succeed(named)
   const aliases = [...new Set(named.flatMap(({ source, target }) => [source, target]))]

@@ -1,5 +1,5 @@
 /** What differs for a flow with `failover.enabled: false`: the outage of its site is an ordinary state. */
-import { findCentres, isFailoverRuledOut } from "../../config/purpose.ts"
+import { findCentres, isCollecting } from "../../config/purpose.ts"
 import type { ResolvedFlow } from "../../config/types.ts"
 import { FLOW_ENDS, isUnreachable, listUnusableBrokers, REPLACED_CLUSTER } from "../../flow/status/brokerProblems.ts"
 import type { FlowState } from "../../flow/status/flowState.ts"
@@ -20,7 +20,7 @@ const FIRST_CONTACT_MS = 10_000
 const centresByFlows = new WeakMap<ReadonlyArray<ResolvedFlow>, ReadonlySet<string>>()
 
 const listSites = (flow: ResolvedFlow, flows: ReadonlyArray<ResolvedFlow>): ReadonlyArray<string> => {
-  if (!isFailoverRuledOut(flow)) return []
+  if (!isCollecting(flow)) return []
   const centres = centresByFlows.getOrInsertComputed(flows, () => findCentres(flows))
   return [flow.source, flow.target].filter((alias) => !centres.has(alias))
 }

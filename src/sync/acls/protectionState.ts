@@ -1,5 +1,6 @@
 /** Reads what the protection of a flow's topics is planned from, and returns the plan (protectionPlan.ts). Changes nothing. */
 import { Effect } from "effect"
+import { isFailoverRuledOut } from "../../config/purpose.ts"
 import { oppositeOf } from "../../config/reverseFlow.ts"
 import type { ResolvedFlow } from "../../config/types.ts"
 import { readStoredAcls } from "../../flow/state/acls.ts"
@@ -40,8 +41,8 @@ export interface Protection extends ProtectionPlan {
 
 /** An operator who turns the ACL sync off manages the target's ACLs. One who only turns failovers off has not said so. */
 const protectsTopics = (flow: ResolvedFlow): boolean => {
-  const { control } = flow.reverses ?? flow
-  return control.syncAcls || control.writtenFailoverEnabled === false
+  const written = flow.reverses ?? flow
+  return written.control.syncAcls || isFailoverRuledOut(written)
 }
 
 /** Null if the cluster has no ACLs. Hosted services without them reject the request in their own ways. */

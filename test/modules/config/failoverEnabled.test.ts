@@ -37,7 +37,7 @@ describe("failover.enabled", () => {
     (settings) =>
       Effect.map(
         loadFlow({ "failover.enabled": false, "replication.policy": "identity", ...settings }),
-        ({ lines }) => assert.match(lines.join(), /but failover.enabled is false/)
+        ({ lines }) => assert.match(lines.join(), /but failover.enabled: false rules out a failover/)
       )
   )
 })

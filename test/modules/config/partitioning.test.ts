@@ -1,5 +1,6 @@
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
+import { findCentres, isCollecting } from "../../../src/config/purpose.ts"
 import { load } from "../../kit/configFile.ts"
 
 const loadFlow = (settings) =>
@@ -33,3 +34,21 @@ for (
       assert.include(lines.join("\n"), `flows[0].${key} cannot be combined with partitioning: key`)
     }))
 }
+
+it.effect("placing by key makes the source a site only together with failover.enabled: false", () =>
+  Effect.gen(function*() {
+    const { flows } = (yield* loadFlow({})).config
+    assert.isFalse(isCollecting(flows[0]))
+    assert.isEmpty(findCentres(flows))
+    assert.deepStrictEqual([...findCentres((yield* loadFlow({ "failover.enabled": false })).config.flows)], ["west"])
+  }))
+
+it.effect.each([{ "standby.read.only": true }, { "sync.acls": "all" }])(
+  "the conflict of %j with placing by key names the setting that the file has",
+  (settings) =>
+    Effect.gen(function*() {
+      const { lines } = yield* loadFlow({ "replication.policy": "identity", ...settings })
+      assert.include(lines.join("\n"), "but partitioning: key rules out a failover")
+      assert.notInclude(lines.join("\n"), "failover.enabled")
+    })
+)

@@ -53,6 +53,13 @@ describe("promote", () => {
       })
   )
 
+  itVirtual("refuses a flow that places records by key, and names that setting", () =>
+    Effect.gen(function*() {
+      const { message } = yield* Effect.flip(promote(yield* makeFlowWorld({ partitioning: "key-crc32" })))
+      assert.include(message, "has partitioning: key-crc32")
+      assert.notInclude(message, "failover.enabled")
+    }))
+
   itVirtual.each(["consumer", "share"])(
     "drains a stopped %s flow, moves the groups and pauses",
     (protocol) =>
