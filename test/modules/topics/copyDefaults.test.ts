@@ -159,7 +159,10 @@ describe("timestamps", () => {
         yield* world.run
         yield* copied
         yield* Effect.sleep("10 seconds")
-        assert.deepStrictEqual(world.lines.filter((line) => line.includes("message.timestamp")), [])
+        const named = world.lines.filter((line) => line.includes("message.timestamp"))
+        assert.deepStrictEqual(named, [
+          `Info topic east.orders was created on "west" with 1 partition and ${AFTER}=${LONGEST}`
+        ])
         assert.notInclude(JSON.stringify(yield* world.check({})), "message.timestamp")
       }))
   })
