@@ -46,12 +46,14 @@ const textOf = (record: AuditRecord, header: string): string | undefined =>
   record.headers.find(([name]) => name === header)?.[1].toString()
 const ids = (records: ReadonlyArray<AuditRecord>): ReadonlyArray<string> => records.map(identityOf).toSorted()
 
-const twenty = async (): Promise<string> => {
+const makeTopic = async (count: number): Promise<string> => {
   const topic = unique("strict")
   await createTopic(source, topic)
-  await load(source, makeRecords({ topic, count: 20 }))
+  await load(source, makeRecords({ topic, count }))
   return topic
 }
+
+const twenty = (): Promise<string> => makeTopic(20)
 
 for (const mode of ["share", "consumer"] as const) {
   const flow = (topic: string, more: Config): Config => ({
@@ -119,9 +121,9 @@ for (const mode of ["share", "consumer"] as const) {
       assert.strictEqual(verified.code, 0, verified.output)
     })
 
-    it("errors.tolerance=none: a job exits with 1 and names the transform, the offset and the error", async () => {
-      const topic = await twenty()
-      const config = mirrorConfig(source, target, flow(topic, {}))
+    it("errors.tolerance=none: a job mirrors the other topic, and exits with 1 at the failed record", async () => {
+      const [topic, other] = [await twenty(), await makeTopic(5)]
+      const config = mirrorConfig(source, target, flow(topic, { topics: [topic, other] }))
       const { code, output, said } = await endOfRun(config, ["run", "--until-caught-up"])
       assert.strictEqual(code, 1, output)
       assert.strictEqual(said.length, 1, output)
@@ -133,6 +135,25 @@ for (const mode of ["share", "consumer"] as const) {
       )
       assert.notInclude(output, "no seventh record, please")
       assert.lengthOf(await readTopics(target, [`east.${topic}`]), 6)
+      assert.lengthOf(await readTopics(target, [`east.${other}`]), 5)
+    })
+
+    it("a job exits with 1 if it has dead-lettered a whole topic, and mirrors the other one", async () => {
+      const [topic, other, letters] = [await twenty(), await makeTopic(5), unique("letters")]
+      const picky = join(folder, `${topic}.mjs`)
+      writeFileSync(picky, `export const transform = (one) => one.topic === "east.${topic}" ? JSON.parse("{") : one`)
+      const settings = {
+        topics: [topic, other],
+        "transforms.strict.path": picky,
+        "errors.deadletterqueue.topic.name": letters
+      }
+      const config = mirrorConfig(source, target, flow(topic, settings))
+      const { code, output, said } = await endOfRun(config, ["run", "--until-caught-up"])
+      assert.strictEqual(code, 1, output)
+      assert.lengthOf(said, 1, output)
+      assert.match(said[0] ?? "", new RegExp(`"strict" has failed on ${topic}, .* 20 records were sent to the dead-`))
+      assert.lengthOf(await readTopics(target, [letters]), 20)
+      assert.lengthOf(await readTopics(target, [`east.${other}`]), 5)
     })
 
     it("errors.tolerance=all: the flow skips, logs and counts the failed records, and mirrors the rest", async () => {
