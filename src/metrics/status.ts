@@ -147,7 +147,7 @@ export class FlowStatus extends Schema.Class<FlowStatus>("FlowStatus")({
   reason: Schema.NullOr(Schema.String),
   /** The flow is blocked only in other processes, so this one is ready. */
   isBlockedElsewhere: Schema.optionalKey(Schema.Boolean),
-  /** The message of the finding `transform-broken`, if this process has it. The process is then not ready. */
+  /** Set if a transform has failed on every record in this process, which is then not ready. */
   brokenTransform: Schema.optionalKey(Schema.String),
   /** `failover.enabled` is false, as written or inferred. `failover` then has only the findings about the copies and the service. */
   isFailoverDisabled: Schema.optionalKey(Schema.Boolean),

@@ -1,6 +1,7 @@
 /**
  * Finds the transforms that have failed on every call since this process loaded them. With a dead-letter topic or errors.tolerance,
- * such a flow keeps running, so only this finding keeps a rolling update from replacing the healthy processes too.
+ * such a flow keeps running, so only this keeps a rolling update from replacing the healthy processes too. Without them it blocks
+ * partitions, but not for long if a healthy member of its share group takes the records over.
  */
 import { isDeepStrictEqual } from "node:util"
 import { adviseReload } from "../config/noFile.ts"
@@ -29,7 +30,10 @@ const isOutageShared = (name: string, { peers, transformCalls }: FlowState): boo
 /** The finding records-failing prints these commands too, but it ends with the restart that corrects the transform. */
 const REPLAY_DEAD_LETTERS = { text: "Then mirror the dead-lettered records of each topic with replay --dead-letters" }
 
-/** A flow that is not running has its own finding. */
+const describeBroken = (name: string): string =>
+  `transform "${name}" has failed on every record since a process loaded it, so that one is not ready`
+
+/** A flow that is not running has its own finding. So has a partition that the transform blocks, with the command that skips its record. */
 export const checkTransforms = (all: ReadonlyArray<FlowHandle>, path: string): void => {
   const text = "If the transform or its settings have changed, roll that back. Otherwise restore the service that it " +
     `calls, or correct it and ${adviseReload(path)}. The log has the errors, and the first call that succeeds ends this`
@@ -37,14 +41,14 @@ export const checkTransforms = (all: ReadonlyArray<FlowHandle>, path: string): v
     const { flow, state } = handle
     const failing = state.state === "running" ? state.transformCalls.listFailing() : []
     const broken = failing.filter(({ name }) => !worksInAnyFlow(name, handle, all) && !isOutageShared(name, state))
+    state.transformCalls.whyBroken = broken[0] === undefined ? null : describeBroken(broken[0].name)
+    const blocking = new Set(state.failedRecords.values().map(({ transform }) => transform))
     const remedies = inOrder({ text }, ...flow.deadLetter ? [REPLAY_DEAD_LETTERS] : [])
     state.problems.report(
       BROKEN_TRANSFORMS,
-      broken.map(({ name }) => {
-        const message =
-          `transform "${name}" has failed on every record since a process loaded it, so that one is not ready`
-        return makeFinding("transform-broken", aboutFlow(flow.name), message, { remedies })
-      })
+      broken.filter(({ name }) => !blocking.has(name)).map(({ name }) =>
+        makeFinding("transform-broken", aboutFlow(flow.name), describeBroken(name), { remedies })
+      )
     )
   }
 }

@@ -13,7 +13,6 @@ import { findDefinition } from "../../catalog/catalog.ts"
 import { sum } from "../../util/sum.ts"
 import { hasPeers } from "./peers.ts"
 import { GROUPS_TASK } from "./taskAges.ts"
-import { BROKEN_TRANSFORMS } from "./transformCalls.ts"
 
 interface ReportedFlow {
   readonly state: FlowState
@@ -165,7 +164,7 @@ export const describeFlow = (
   const blocks = new Map(state.blocks.map((one) => [nameSubject(one), describeBlock(one)]))
   const secondsAtRisk = state.secondsAtRisk(wallMs)
   const masks = listMasks(metrics)
-  const [broken] = state.problems.listOf(BROKEN_TRANSFORMS)
+  const { whyBroken } = state.transformCalls
   return {
     name: state.name,
     source: state.source,
@@ -173,7 +172,7 @@ export const describeFlow = (
     mode: state.mode,
     guarantee: known ? state.guarantee : { ...state.guarantee, effective: null, binding: null },
     ...described,
-    ...broken && { brokenTransform: broken.message },
+    ...whyBroken !== null && { brokenTransform: whyBroken },
     since: iso(state.visibleSinceMs),
     lanes: state.lanes,
     processes: null,

@@ -26,6 +26,8 @@ const FAILED_RECORDS = 3
 export type TopicResult = "worked" | "only failed"
 
 export class TransformCalls {
+  /** Why a broken transform keeps this process from being ready, if one does. */
+  whyBroken: string | null = null
   /** By source topic: the records that were dead-lettered or skipped because a transform failed on them. */
   readonly leftOut = new Map<string, number>()
   /** By transform, and then by the name that the topic has at that transform. */

@@ -101,6 +101,19 @@ describe("a record on which a transform fails blocks only its partition", () => 
   )
 })
 
+itVirtual(
+  "a transform that blocks every partition is one cause, whose remedy has a skip",
+  () =>
+    Effect.gen(function*() {
+      const world = yield* makeProcessWorld(PROVIDED, 3, ONLY_FLOW)
+      for (const partition of [0, 1, 2]) world.append("sales", partition, "a")
+      const { flow } = yield* world.start(() => Effect.fail("no"))
+      yield* world.until("the broken transform", () => flow().brokenTransform !== undefined)
+      assert.deepStrictEqual(flow().summary.causes.map(({ code }) => code), ["partition-blocked"])
+      assert.match(listSteps(flow()).join(), /onceover skip .* --offset 0/)
+    })
+)
+
 itVirtual("without order, the remedy stays at the lowest of several failed records", () =>
   Effect.gen(function*() {
     const world = yield* makeProcessWorld({ ...PROVIDED, ...MODES["without order"] }, 1, ONLY_FLOW)

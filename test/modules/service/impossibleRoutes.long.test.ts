@@ -32,8 +32,8 @@ itVirtual.each(["docker/api", "docker_api"])(
   (topic) =>
     Effect.gen(function*() {
       const { process, untilOthersArrive, world } = yield* routeOne(topic)
-      yield* world.until("the block", () => process.flow().state === "blocked")
-      assert.include(process.flow().reason, "sales-0 offset 20")
+      yield* world.until("the block", () => process.flow().reason?.includes("failed on sales-0 offset 20") === true)
+      assert.strictEqual(process.flow().state, "blocked")
       yield* world.runPrinted(process.flow())
       yield* untilOthersArrive
     })

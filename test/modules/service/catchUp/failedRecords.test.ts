@@ -2,6 +2,8 @@
 import { assert } from "@effect/vitest"
 import { Effect } from "effect"
 import { executeCommand, type TransformRecord } from "../../../../src/index.ts"
+import { TOPIC_AUTHORIZATION_FAILED } from "../../../../src/kafka/wire/protocol/errorCodes.ts"
+import { rejectWrites } from "../../../kit/embedded/rejectWrites.ts"
 import { itVirtual } from "../../../kit/virtualTime.ts"
 import {
   DEAD_LETTERS,
@@ -10,6 +12,7 @@ import {
   numbers,
   PROVIDED,
   readTarget,
+  readValues,
   withLookup
 } from "../../mirror/transforms/world.ts"
 import { makeFlowWorld } from "../flowWorld.ts"
@@ -55,6 +58,23 @@ itVirtual(
       world.append("orders", 1, "a")
       yield* Effect.timeout(failOnBad(mirror(world)), "2 minutes")
       assert.match(world.lines.at(-1), /orders-0 is not mirrored to its end: transform "lookup" failed/)
+    })
+)
+
+itVirtual(
+  "a job ends if the mirror may not write its dead letters, and the next one writes them after the grant",
+  () =>
+    Effect.gen(function*() {
+      const world = yield* makeOrdersWorld({ ...PROVIDED, ...DEAD_LETTERS })
+      world.append("orders", 0, "a")
+      yield* failOnBad(mirror(world))
+      const grant = rejectWrites(world.west, "dead", TOPIC_AUTHORIZATION_FAILED)
+      world.append("orders", 0, "bad", "b")
+      yield* Effect.timeout(failOnBad(mirror(world)), "2 minutes")
+      assert.match(world.lines.at(-1), /orders-0 is not mirrored to its end: .* Let the mirror write to dead/)
+      grant()
+      yield* failOnBad(mirror(world))
+      assert.deepStrictEqual([readValues(world), readTarget(world, "dead").length], [["a", "b"], 1])
     })
 )
 
