@@ -74,12 +74,17 @@ const describeRegistrySettings = (): JsonSchema => {
   return Object.fromEntries([...REGISTRY_SETTINGS, ...prefixed].map((name) => [name, schema]))
 }
 
+const PRINCIPAL: JsonSchema = {
+  description: "The name that this cluster's brokers have for the mirror, such as User:mirror.",
+  type: "string"
+}
+
 export const describeCluster = (): JsonSchema => {
   const settings = SETTINGS.filter(({ name }) => !FLOW_ONLY.has(name))
   const entries = settings.flatMap((setting) => listNames(setting).map((key) => [key, refer(setting.name)] as const))
   return {
     type: "object",
-    properties: { ...Object.fromEntries(entries), ...describeRegistrySettings() },
+    properties: { ...Object.fromEntries(entries), ...describeRegistrySettings(), "acls.principal": PRINCIPAL },
     additionalProperties: false,
     anyOf: settings.filter(({ name }) => name === "bootstrap.servers").flatMap(listNames)
       .map((key) => ({ required: [key] }))

@@ -196,6 +196,13 @@ ${used((scopes) => scopes.length < 3 && scopes.includes("consumer"))}
 
 ${used((scopes) => scopes.length < 3 && scopes.includes("producer"))}
 
+### \`acls.principal\`
+
+The name that a cluster's brokers have for the mirror, such as \`User:CN=mirror\` or \`User:sa-1a2b3c\`. Set it under the
+cluster if the login does not show that name, as with a certificate, a token or an API key. The flow
+[confirms it](mirrored.md#the-mirrors-principal) before an ACL relies on it. \`check --print-acls\` and the printed
+commands use it too.
+
 ### Schema registry
 
 These settings can be set only under a cluster, not in a flow. [Schemas](mirrored.md#schemas) explains them.

@@ -4,6 +4,7 @@
  *
  * Every value keeps its original spelling. A secret value never appears in a problem.
  */
+import { STATED_PRINCIPAL } from "../kafka/wire/security/principal.ts"
 import { isSecretSetting } from "../kafka/wire/settings.ts"
 import {
   FIXED,
@@ -42,6 +43,9 @@ export interface CheckedSettings {
   /** One message for each setting that has no effect. */
   readonly warnings: ReadonlyArray<string>
 }
+
+/** The settings of a cluster that are not those of a Kafka client. */
+const CLUSTER_ONLY: ReadonlyArray<string> = [...REGISTRY_SETTINGS, STATED_PRINCIPAL]
 
 const TYPE_DESCRIPTIONS = {
   "whole number": "a whole number",
@@ -96,10 +100,10 @@ const nestedName = (name: string, value: Tree, known: ReadonlyArray<string>): st
 }
 
 const unknownSetting = (at: WrittenSetting, scope: Scope | null): ConfigProblem => {
-  if (REGISTRY_SETTINGS.includes(registrySettingName(at.name))) return problem(at.path, "is a setting of a cluster")
+  if (CLUSTER_ONLY.includes(registrySettingName(at.name))) return problem(at.path, "is a setting of a cluster")
   const message = unsupportedMessage(at.name)
   if (message !== null) return problem(at.path, message)
-  const known = [...namesOf(scope), ...(scope === null ? REGISTRY_SETTINGS : [])]
+  const known = [...namesOf(scope), ...(scope === null ? CLUSTER_ONLY : [])]
   const nested = nestedName(at.name, at.value, known)
   if (nested !== null) return problem(at.path, `is a map; write it as one dotted key: ${nested}`)
   const elsewhere = KAFKA_SETTINGS.get(at.name)
@@ -130,10 +134,10 @@ const checkValue = (setting: KafkaSetting, at: WrittenSetting): ConfigProblem | 
   })
 }
 
-/** The value is validated later, by `parseRegistryConnection`. */
-const findRegistrySetting = (written: string): KafkaSetting | undefined => {
+/** A registry's values are validated later, by `parseRegistryConnection`. */
+const findClusterSetting = (written: string): KafkaSetting | undefined => {
   const name = registrySettingName(written)
-  return REGISTRY_SETTINGS.includes(name) ? { name, type: "text", scopes: [], ignored: null } : undefined
+  return CLUSTER_ONLY.includes(name) ? { name, type: "text", scopes: [], ignored: null } : undefined
 }
 
 /** Consumer settings that belong to a flow and not to a cluster. */
@@ -150,7 +154,7 @@ export const checkClientSettings = (written: ReadonlyArray<WrittenSetting>, scop
   const warnings: Array<string> = []
   for (const at of written) {
     if (problems.length > MAX_PROBLEMS) break
-    const setting = KAFKA_SETTINGS.get(LIBRDKAFKA.get(at.name) ?? at.name) ?? findRegistrySetting(at.name)
+    const setting = KAFKA_SETTINGS.get(LIBRDKAFKA.get(at.name) ?? at.name) ?? findClusterSetting(at.name)
     const name = setting?.name ?? at.name
     const reserved = RESERVED.get(name) ?? whyUnsupported(name, at.value) ?? undefined
     if (reserved !== undefined) problems.push(problem(at.path, reserved))

@@ -2,6 +2,7 @@
 import { hash } from "node:crypto"
 import { Effect } from "effect"
 import { type Codec, codecs } from "../kafka/wire/batch/recordBatch.ts"
+import { nameLogin, principalOf, STATED_PRINCIPAL } from "../kafka/wire/security/principal.ts"
 import { groupOffsetReset } from "./flowStart.ts"
 import { findFlow } from "./reverseFlow.ts"
 import type { ClientSettingValues, ResolvedConfig, ResolvedFlow } from "./types.ts"
@@ -9,20 +10,29 @@ import type { ClientSettingValues, ResolvedConfig, ResolvedFlow } from "./types.
 const clusterSettings = (config: ResolvedConfig, alias: string): ClientSettingValues =>
   config.clusters.get(alias)?.settings ?? {}
 
+const changesLogin = (overrides: ClientSettingValues): boolean =>
+  Object.keys(overrides).some((key) => /^(sasl\.|ssl\.(key|certificate))/.test(key))
+
+/** `acls.principal` is about the cluster's own login, so it does not hold for a client that has another. */
+const applyOverrides = (config: ResolvedConfig, alias: string, overrides: ClientSettingValues): ClientSettingValues => {
+  const { [STATED_PRINCIPAL]: _, ...unstated } = clusterSettings(config, alias)
+  return { ...changesLogin(overrides) ? unstated : clusterSettings(config, alias), ...overrides }
+}
+
+export const findStatedPrincipal = (config: ResolvedConfig, alias: string): string | null =>
+  clusterSettings(config, alias)[STATED_PRINCIPAL]?.trim() ?? null
+
 /** For reading the source. */
 export const sourceSettings = (config: ResolvedConfig, flow: ResolvedFlow): ClientSettingValues => ({
-  ...clusterSettings(config, flow.source),
-  ...flow.consumerOverrides,
+  ...applyOverrides(config, flow.source, flow.consumerOverrides),
   // These can be set at several levels, so use the resolved values.
   "auto.offset.reset": groupOffsetReset(flow),
   "isolation.level": flow.isolationLevel
 })
 
 /** For writing to the target. */
-export const targetSettings = (config: ResolvedConfig, flow: ResolvedFlow): ClientSettingValues => ({
-  ...clusterSettings(config, flow.target),
-  ...flow.producerOverrides
-})
+export const targetSettings = (config: ResolvedConfig, flow: ResolvedFlow): ClientSettingValues =>
+  applyOverrides(config, flow.target, flow.producerOverrides)
 
 /** The codec for the batches that the source has uncompressed. */
 export const compressionOf = (config: ResolvedConfig, flow: ResolvedFlow): Codec => {
@@ -35,10 +45,35 @@ export const adminSettings = (
   config: ResolvedConfig,
   flow: ResolvedFlow,
   end: "source" | "target"
-): ClientSettingValues => ({
-  ...clusterSettings(config, flow[end]),
-  ...flow.adminOverrides
-})
+): ClientSettingValues => applyOverrides(config, flow[end], flow.adminOverrides)
+
+/** A flow reads the source, and writes and administers the target. */
+export type ClientRole = "reader" | "writer" | "admin"
+
+/** What the file shows about a client's login. It has no secret. */
+export interface MirrorLogin {
+  /** Tells it from the file's other logins on that cluster. */
+  readonly name: string
+  /** False for a certificate, a token or a ticket, which may change while `name` stays the same. */
+  readonly isNamed: boolean
+  /** `acls.principal`, if it holds for this login. */
+  readonly stated: string | null
+  /** The principal that the file suggests. */
+  readonly presumed: string | null
+}
+
+export const findLogin = (config: ResolvedConfig, flow: ResolvedFlow, role: ClientRole): MirrorLogin => {
+  const alias = role === "reader" ? flow.source : flow.target
+  const overrides = { reader: flow.consumerOverrides, writer: flow.producerOverrides, admin: flow.adminOverrides }[role]
+  const settings = applyOverrides(config, alias, overrides)
+  const [name, isOwn] = [nameLogin(settings), changesLogin(overrides)]
+  return {
+    name: name ?? (isOwn ? `${role} of ${flow.name}` : "unnamed"),
+    isNamed: name !== null,
+    stated: isOwn ? null : findStatedPrincipal(config, alias),
+    presumed: principalOf(settings)
+  }
+}
 
 export type SelectSettings = (config: ResolvedConfig, flow: ResolvedFlow) => ClientSettingValues
 

@@ -39,6 +39,7 @@ export type ClusterInput =
   & { readonly "bootstrap.servers": Text }
   & Omit<ClientInput<Scope, "">, "bootstrap.servers">
   & Optional<Record<RegistrySettingName, Text | number>>
+  & Optional<{ "acls.principal": Text }>
 
 type ParamsOf<Table> = Exclude<
   { [Type in keyof Table]: keyof Table[Type] & string }[keyof Table],

@@ -303,7 +303,8 @@ export const OFFSET_RESET_ALLOWED = "earliest, latest, or by_duration:PnDTnHnMnS
 /** Settings whose value must match a pattern. */
 export const VALUE_FORMATS: ReadonlyMap<string, readonly [form: RegExp, allowed: string]> = new Map([
   ["auto.offset.reset", [OFFSET_RESET, OFFSET_RESET_ALLOWED]],
-  ["share.auto.offset.reset", [OFFSET_RESET, OFFSET_RESET_ALLOWED]]
+  ["share.auto.offset.reset", [OFFSET_RESET, OFFSET_RESET_ALLOWED]],
+  ["acls.principal", [/^User:(?!\*$).+$/, "one user as ACLs name it, such as User:mirror or User:CN=mirror"]]
 ])
 
 /** Maps librdkafka's names to the equivalent Kafka names. */

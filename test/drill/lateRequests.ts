@@ -2,6 +2,7 @@
 import { Clock, Effect } from "effect"
 import { produce } from "../../src/kafka/wire/messages/produce.ts"
 import type { ConnectionPort, RawRequest } from "../../src/kafka/wire/client/connection.ts"
+import { PROBE_PREFIX } from "../../src/sync/acls/principalProbe.ts"
 import { EmbeddedLink } from "../kit/embedded/link.ts"
 import type { Dice } from "../simulation/dice.ts"
 import type { Side } from "./clusters.ts"
@@ -28,6 +29,8 @@ const REQUESTS: Readonly<Record<Side, ReadonlyArray<string>>> = {
 const listKinds = ({ body, name, version }: RawRequest): ReadonlyArray<string> => {
   const isTransactional = name === produce.name &&
     produce.request.decode(version, Buffer.concat(body)).transactionalId !== null
+  // A step that names an ACL request means one that changes access.
+  if (name.endsWith("Acls") && Buffer.concat(body).includes(PROBE_PREFIX)) return [ANY]
   return isTransactional ? [ANY, name, TRANSACTIONAL_PRODUCE] : [ANY, name]
 }
 

@@ -7,6 +7,8 @@ export { VersionRecord } from "../../src/flow/control/orderedRecords.ts"
 export { UnansweredRecord } from "../../src/flow/control/unansweredRequests.ts"
 export {
   CopiedAclRecord,
+  IdentityRecord,
+  ListedNameRecord,
   LoginPrincipalsRecord,
   ProtectionAclRecord,
   RestoredAclsRecord,

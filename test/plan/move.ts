@@ -92,6 +92,9 @@ const move = Effect.fnUntraced(function*(site: Site) {
   const isWritten = yield* site.writeFile
   const init = site.initOutput.replaceAll(/\s+/g, " ")
   if (!isWritten) return { init }
+  // A source that lists its accounts under numbers gets their names on the target only through the mapping.
+  const accounts = { "User:billing": "User:billing", "User:shop": "User:shop" }
+  if (east.acls?.listedNames.size) site.configure({ "acls.principal.mapping": accounts })
   const check = yield* execute("check", file)
   const mirror = yield* site.start("run", file)
   yield* awaitCopy

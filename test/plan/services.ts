@@ -141,7 +141,9 @@ const CONFLUENT_CLOUD: ServiceProfile = {
     "https://docs.confluent.io/cloud/current/client-apps/share-consumers.html",
     // The login is an API key, and ACLs name the service account that owns it. A principal has only what it was granted.
     "https://docs.confluent.io/cloud/current/security/authenticate/workload-identities/service-accounts/overview.md",
-    "https://docs.confluent.io/cloud/current/security/access-control/acls/overview.md"
+    "https://docs.confluent.io/cloud/current/security/access-control/acls/overview.md",
+    // A listing has a service account's number, unless its filter is UserV2:* or the account's name. Requests may use either.
+    "https://docs.confluent.io/cloud/current/security/access-control/acls/operations.html"
   ],
   assumptions: [
     "The cluster is a Standard one. Apart from share groups and DescribeLogDirs, it has the APIs of Kafka 4.",
@@ -179,7 +181,9 @@ const CONFLUENT_CLOUD: ServiceProfile = {
   },
   login: logIn("PLAIN", "APIKEY"),
   principal: "sa-1a2b3c",
-  acls: {}
+  acls: {
+    listedNames: new Map([["User:sa-1a2b3c", "User:1001"], ["User:billing", "User:1002"], ["User:shop", "User:1003"]])
+  }
 }
 
 const AIVEN_DOCS = "https://github.com/aiven/aiven-docs/blob/ac208de008/docs/products/kafka"

@@ -158,7 +158,7 @@ export class Site implements Machine {
   }
 
   /** Sets these in the file's flow. */
-  configure(settings: Settings): void {
+  configure(settings: Readonly<Record<string, unknown>>): void {
     const text = this.files.get(this.file)!
     if (this.scene.file === "mirrormaker") {
       const lines = Object.entries(settings).map(([key, value]) => `east->west.${key} = ${value}\n`)

@@ -147,7 +147,7 @@ export const ACCESS_FINDINGS = {
     headline: () => "standby.read.only cannot block all writes",
     remedy: "Fix that cause, or remove standby.read.only from the file",
     about:
-      "`standby.read.only` is set, but onceover cannot keep applications from writing to a topic on one of the clusters. The message says why. Fix that, or remove the setting. onceover creates no block that could stop the mirror itself, as it could if `User:*` may write, or if the mirror logs in with a certificate, a token or Kerberos. Nor does it block a topic that is mirrored both ways, or one that is open to everyone because it has no ACL."
+      "`standby.read.only` is set, but onceover cannot keep applications from writing to a topic on one of the clusters. The message says why. Fix that, or remove the setting. onceover creates no block if `User:*` may write, because that would stop the mirror itself. Nor does it block a topic that is mirrored both ways, one that is open to everyone because it has no ACL, or one on a cluster where the mirror logs in with IAM."
   },
   "standby-written": {
     ...APPLICATION,

@@ -6,13 +6,8 @@ import { AccessComparison } from "../../sync/acls/compareAccess.ts"
 import { listRecreated } from "../../sync/acls/deletedCopies.ts"
 import { selectRelevant } from "../../sync/acls/dialect.ts"
 import { makeOpenFilter } from "../../sync/acls/openTarget.ts"
-import {
-  getPrincipalMapping,
-  listKnownMirrors,
-  listMirrorPrincipals,
-  makePrincipalMapper,
-  mapPrincipals
-} from "../../sync/acls/principals.ts"
+import { listMirrorPrincipals } from "../../sync/acls/identity.ts"
+import { makePrincipalMapper, mapPrincipals } from "../../sync/acls/principals.ts"
 import { listGrantedMirrors } from "../../sync/acls/resources.ts"
 import { sourceSettings } from "../../config/clients.ts"
 import { usesIam } from "../../kafka/wire/security/principal.ts"
@@ -54,12 +49,12 @@ const findUnknownClients = (
     ...snapshot,
     source: { acls: source?.acls ?? [], mayBeOpen: true },
     target: { acls: planned, mayBeOpen: facts.target.mayBeOpen },
-    mirrors: listMirrors(snapshot).union(new Set(listKnownMirrors(config, flow, "target", snapshot.records)))
+    mirrors: listMirrors(snapshot).union(new Set(listMirrorPrincipals(snapshot, "target")))
   })
 }
 
-const findUnnamed = ({ flow }: AccessSnapshot, principals: ReadonlySet<string>): ReadonlyArray<Finding> => {
-  const map = makePrincipalMapper(getPrincipalMapping(flow))
+const findUnnamed = ({ flow, records }: AccessSnapshot, principals: ReadonlySet<string>): ReadonlyArray<Finding> => {
+  const map = makePrincipalMapper({ flow, records })
   return [...principals].filter((principal) => map(principal) === null).map((principal) => {
     const message =
       `${principal} would lose access on "${flow.target}": acls.principal.mapping gives its name to another principal`
@@ -87,11 +82,11 @@ const findDeletions = ({ flow, records }: AccessSnapshot, plan: AclPlan): Readon
 }
 
 /** Under their names on both clusters. A mirror does not move with the applications, and has its own grants on the target. */
-const listMirrors = ({ acls, config, flow }: AccessSnapshot): ReadonlySet<string> => {
+const listMirrors = ({ acls, config, flow, records }: AccessSnapshot): ReadonlySet<string> => {
   const { facts = null, source = null } = knownOr(acls, null) ?? {}
   const onSource = listGrantedMirrors(config, source?.acls ?? [])
-  const mapping = getPrincipalMapping(flow)
-  const mapped = [...onSource].map((principal) => mapping.get(principal) ?? principal)
+  const map = makePrincipalMapper({ flow, records })
+  const mapped = [...onSource].map((principal) => map(principal) ?? principal)
   return new Set([...onSource, ...mapped, ...listGrantedMirrors(config, facts?.target.acls ?? [])])
 }
 
@@ -112,10 +107,10 @@ export const findPendingCopies = (snapshot: AccessSnapshot | null): ReadonlyArra
 const listAccessFindings = (snapshot: AccessSnapshot): ReadonlyArray<Finding> => {
   const { config, flow, quotas, topics, users } = snapshot
   const acls = knownOr(snapshot.acls, null)
-  const mirror = new Set(listMirrorPrincipals(config, flow, "source"))
+  const mirror = new Set(listMirrorPrincipals({ ...snapshot, opposite: acls?.source?.opposite }, "source"))
   const applications = acls?.source?.acls.filter(({ principal }) => !mirror.has(principal)) ?? []
   const relevant = acls?.facts ? selectRelevant(applications, acls.facts.target.dialect) : applications
-  const source = mapPrincipals(getPrincipalMapping(flow), relevant)
+  const source = mapPrincipals(makePrincipalMapper(acls?.facts ?? snapshot), relevant)
   const plan = acls?.facts ? getPlan(acls.facts) : null
   // The planned copies that do not exist have their own findings.
   const target = plan === null ? [] : isPlanApplied(snapshot) ? plan.planned : plan.inputs.target

@@ -24,7 +24,7 @@ import type { AccessComparison, AccessGap } from "../../sync/acls/compareAccess.
 import { describeExcessive } from "../../sync/acls/copyPlan.ts"
 import { isEnforceable } from "../../sync/acls/dialect.ts"
 import { copyUnchanged } from "../../sync/acls/fullCopies.ts"
-import type { FlowSide } from "../../sync/acls/principals.ts"
+import type { FlowSide } from "../../sync/acls/identity.ts"
 import { findOriginals } from "../../sync/acls/revokedCopies.ts"
 import { aboutPrincipal, type Finding, makeFinding } from "../../flow/findings/finding.ts"
 import { byPrincipal, type ClosingContext, toClosingSteps, toCommands } from "./aclRemedies.ts"

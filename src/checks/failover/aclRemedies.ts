@@ -4,7 +4,8 @@ import { makeAclCommands } from "../../sync/acls/aclCommands.ts"
 import { UNKNOWN_PRINCIPAL } from "../../kafka/wire/security/principal.ts"
 import { listOtherGrants } from "../../sync/acls/mirrorGrants.ts"
 import { makeMirrorAcls } from "../../sync/acls/openTarget.ts"
-import { type FlowSide, getPrincipalMapping, listOwnPrincipals } from "../../sync/acls/principals.ts"
+import { type FlowSide, listOwnPrincipals } from "../../sync/acls/identity.ts"
+import { getPrincipalMapping, makePrincipalMapper } from "../../sync/acls/principals.ts"
 import type { Remedy } from "../../flow/findings/finding.ts"
 import type { AccessSnapshot } from "./access.ts"
 import { toClusterAddress } from "../../flow/findings/adminCommand.ts"
@@ -21,12 +22,13 @@ export const byPrincipal = <A extends { readonly acl: Acl }>(
 ) => [...Map.groupBy(items, ({ acl }) => acl.principal)]
 
 export const toCommands = (
-  { config, flow }: RemedyContext,
+  { config, flow, records = new Map() }: RemedyContext & Partial<ClosingContext>,
   side: FlowSide,
   action: "add" | "remove",
   acls: ReadonlyArray<Acl>
 ) => {
-  const toSource = new Map(side === "source" ? [...getPrincipalMapping(flow)].map(([from, to]) => [to, from]) : [])
+  const map = makePrincipalMapper({ flow, records })
+  const toSource = new Map(side === "source" ? getPrincipalMapping(flow).keys().map((name) => [map(name), name]) : [])
   const named = acls.map((acl) => ({ ...acl, principal: toSource.get(acl.principal) ?? acl.principal }))
   return makeAclCommands(toClusterAddress(config, flow[side]), action, named)
 }
@@ -39,10 +41,9 @@ export const toClosingSteps = (
   rest: ReturnType<typeof toCommands> = []
 ): ReadonlyArray<Remedy> => {
   if (open.length === 0) return toSteps(text, rest)
-  const { config, flow, records } = context
-  const mirror = listOwnPrincipals(config, flow, records)
+  const mirror = listOwnPrincipals(context)
   const others = open.filter((pattern) => isOnTopics(pattern) && isOneName(pattern))
-    .flatMap(({ resourceName }) => listOtherGrants(config, flow, mirror ?? [], resourceName) ?? [])
+    .flatMap(({ resourceName }) => listOtherGrants(context, resourceName) ?? [])
   const first = [makeMirrorAcls(mirror ?? [UNKNOWN_PRINCIPAL], open), others]
     .flatMap((acls) => toCommands(context, "target", "add", acls))
   const naming = mirror === null ? `, with the mirror's principal for ${UNKNOWN_PRINCIPAL}` : ""

@@ -1,6 +1,6 @@
 /** The findings about `standby.read.only`. Pure. */
 import { listTopics } from "../../util/plural.ts"
-import type { FlowSide } from "../../sync/acls/principals.ts"
+import type { FlowSide } from "../../sync/acls/identity.ts"
 import { blocksWrites, listBlocks, planBlocks, type UnblockableTopic } from "../../sync/acls/writeBlocks.ts"
 import { makeCommand } from "../../flow/findings/commandText.ts"
 import { aboutFlow, aboutTopic, type Finding, makeFinding } from "../../flow/findings/finding.ts"

@@ -16,15 +16,14 @@ import {
 import { fetchAcls } from "../../sync/acls/aclRequests.ts"
 import { type DeniedNeed, findDeniedNeeds, type MirrorNeed } from "../../sync/acls/mirrorDenials.ts"
 import { coversNames, toNamePatterns, toPrefix } from "../../sync/acls/namePatterns.ts"
-import type { FlowSide } from "../../sync/acls/principals.ts"
+import { type FlowSide, identifyMirror, type IdentityFacts, isUser } from "../../sync/acls/identity.ts"
 import { listGrantedMirrors } from "../../sync/acls/resources.ts"
 import { listUnseenPatterns } from "../../sync/acls/unseenTopics.ts"
-import { sourceSettings, targetSettings } from "../../config/clients.ts"
+import { findLogin } from "../../config/clients.ts"
 import type { FlowClusters } from "../../flow/connect.ts"
 import { aboutGroup, aboutTopic, type FindingSubject } from "../../flow/findings/finding.ts"
 import { knownOr, type Observed } from "../../flow/findings/observed.ts"
 import { orIfDenied } from "../../kafka/wire/denied.ts"
-import { principalOf } from "../../kafka/wire/security/principal.ts"
 import type { AccessSnapshot, OnBothSides } from "./access.ts"
 import type { RemedyContext } from "./aclRemedies.ts"
 import type { GroupInventory } from "./groupInventory.ts"
@@ -94,16 +93,16 @@ const requireUnseen = (
   ))
 
 const findDenials = Effect.fnUntraced(function*(
-  { config, flow }: RemedyContext,
+  { config, flow, records }: IdentityFacts,
   clusters: FlowClusters,
   listed: OnBothSides<ListedAcls>,
   needs: ReadonlyArray<FlowNeed>
 ) {
-  const settings = { source: sourceSettings(config, flow), target: targetSettings(config, flow) }
   const findOn = (side: FlowSide) => {
     const acls = listed[side]
     if (acls === null) return Effect.succeed([])
-    const principal = principalOf(settings[side])
+    const login = findLogin(config, flow, side === "source" ? "reader" : "writer")
+    const principal = identifyMirror(records, side, login).names.find(isUser) ?? null
     const client = { cluster: clusters[side], acls, principal, mirrors: listGrantedMirrors(config, acls) }
     return findDeniedNeeds(client, needs.filter((need) => need.side === side))
   }
@@ -141,7 +140,7 @@ export const readDenials = Effect.fnUntraced(function*(
   const acls = yield* recallAcls(clusters, access)
   const topics = used.filter(({ onSource }) => onSource !== "deleted")
   const known = new Set([...toNames(inventory.topics), ...inventory.others.map(({ name }) => name)])
-  return yield* findDenials(context, clusters, acls, [
+  return yield* findDenials({ ...context, records: access?.records ?? new Map() }, clusters, acls, [
     ...toNames(topics).map(requireOriginal),
     ...topics.map(requireCopy),
     ...requireGroups(knownOr(groups, { groups: [], offsets: [] })),
@@ -157,7 +156,7 @@ export const readSourceDenials = Effect.fnUntraced(function*(
   listed: ReadonlySet<string> | null
 ) {
   const source = hidden.length === 0 && listed === null ? null : yield* listAcls(clusters.source)
-  return yield* findDenials(context, clusters, { source, target: null }, [
+  return yield* findDenials({ ...context, records: new Map() }, clusters, { source, target: null }, [
     ...hidden.map(requireOriginal),
     ...listed === null ? [] : requireUnseen(context, source, listed.union(new Set(hidden)))
   ])

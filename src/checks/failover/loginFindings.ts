@@ -1,6 +1,7 @@
 /** The findings about SCRAM users and client quotas. Pure. */
 import type { ClientQuota, ScramUsers } from "../../sync/acls/logins.ts"
-import { type FlowSide, getPrincipalMapping } from "../../sync/acls/principals.ts"
+import type { FlowSide } from "../../sync/acls/identity.ts"
+import { getPrincipalMapping } from "../../sync/acls/principals.ts"
 import { toOptionWords } from "../../flow/findings/commandText.ts"
 import { aboutFlow, aboutPrincipal, type Finding, makeFinding, type Remedy } from "../../flow/findings/finding.ts"
 import type { AccessSnapshot, OnBothSides } from "./access.ts"

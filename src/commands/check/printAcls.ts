@@ -65,7 +65,7 @@ const listWarnings = ({ flows }: ResolvedConfig, grants: ReadonlyArray<PrintedGr
   return [
     "under allow.everyone.if.no.acl.found=true, the first ACL on a resource locks out every other principal, and * matches every resource. On such a cluster, grant only what onceover check reports as missing",
     ...unnamed.values().map((cluster) =>
-      `the file does not show the mirror's principal on "${cluster}". Replace ${UNKNOWN_PRINCIPAL} with the name that the brokers derive from its certificate, token or ticket`
+      `the file does not show the mirror's principal on "${cluster}". Replace ${UNKNOWN_PRINCIPAL} with the name that the brokers derive from its certificate, token or ticket, or state that name as the cluster's acls.principal`
     ),
     ...routing.map(({ name, target }) =>
       `the transforms of flow ${name} may write to other topics on "${target}" than those below. Grant the same on each topic that onceover check lists, and on any that your own code chooses`

@@ -1,10 +1,9 @@
 /** The settings of a first file that depend on what the clusters offer. */
 import { Effect } from "effect"
 import { oppositeOf, whyIrreversible } from "../../config/reverseFlow.ts"
-import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
+import type { ResolvedFlow } from "../../config/types.ts"
 import type { GroupProtocol } from "../../config/flowSettings.ts"
 import { fetchAcls } from "../../sync/acls/aclRequests.ts"
-import { listMirrorPrincipals } from "../../sync/acls/principals.ts"
 import type { FlowClusters } from "../../flow/connect.ts"
 import { describeFinding } from "../../flow/findings/finding.ts"
 import { knownOr, type Observed, toKnown, toUnknown } from "../../flow/findings/observed.ts"
@@ -231,15 +230,12 @@ const NO_ACL_SYNC: Line = [
 
 const FIXED_ACLS: Line = ["sync.topic.acls.enabled", false, "The target takes no change of ACLs from a Kafka client."]
 
-const UNKNOWN_PRINCIPAL = "only the brokers know the mirror's principal, so a DENY could stop the mirror"
-
 const leaveStandbyWritable = (reason: string): FilePart => ({
   lines: [ALL_ACLS, ["standby.read.only", false, `Applications can write to the standby: ${reason}.`]],
   warnings: [`applications will be able to write to the standby (standby.read.only): ${reason}`]
 })
 
 export const chooseAccess = Effect.fnUntraced(function*(
-  config: ResolvedConfig,
   flow: ResolvedFlow,
   { source, target }: FlowClusters
 ): Effect.fn.Return<FilePart, WireError> {
@@ -260,8 +256,8 @@ export const chooseAccess = Effect.fnUntraced(function*(
       "Give the applications their access with the service's own tools. onceover check lists the ACLs that they lack"
     return { lines: [FIXED_ACLS], warnings: [warning] }
   }
-  if ((["source", "target"] as const).some((side) => listMirrorPrincipals(config, flow, side) === null)) {
-    return leaveStandbyWritable(UNKNOWN_PRINCIPAL)
+  if (source.usesIam) {
+    return leaveStandbyWritable(`promote would move the write blocks to "${flow.source}", where IAM decides`)
   }
   return (yield* whyAclsAreFixed(source)) === null
     ? { lines: [ALL_ACLS, READ_ONLY], warnings: [] }

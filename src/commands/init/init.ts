@@ -259,7 +259,7 @@ const fitToClusters = Effect.fnUntraced(
       { lines: [], warnings: stateWarnings },
       yield* chooseHeader(clusters, flow, names),
       yield* warnOfFailback(source, flow),
-      yield* chooseAccess(config, flow, clusters)
+      yield* chooseAccess(flow, clusters)
     ]
     return { needsGrants, parts, topics: mirrored }
   },

@@ -13,9 +13,10 @@ import { findIntendedName, ignoreUnknown } from "./inertKeys.ts"
 import { dropSetting } from "./noticeable.ts"
 import type { Property } from "./types.ts"
 
-/** Includes librdkafka's names and the schema registry's, which onceover's YAML accepts. */
+/** Includes librdkafka's names, the schema registry's and `acls.principal`, which onceover's YAML accepts. */
 export const isClientSetting = (name: string): boolean =>
-  KAFKA_SETTINGS.has(LIBRDKAFKA.get(name) ?? name) || REGISTRY_SETTINGS.includes(registrySettingName(name))
+  KAFKA_SETTINGS.has(LIBRDKAFKA.get(name) ?? name) || REGISTRY_SETTINGS.includes(registrySettingName(name)) ||
+  name === "acls.principal"
 
 /** Settings that identify MirrorMaker's own clients, and must not carry over to onceover's. */
 const MANAGED: ReadonlyMap<string, string> = new Map([

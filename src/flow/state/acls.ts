@@ -1,10 +1,13 @@
 /** The ACLs that a flow has created. An ACL is named by its `aclKey`. Each kind's comment begins with the parts of its key. */
+import { isDeepStrictEqual } from "node:util"
 import { Schema } from "effect"
+import type { MirrorLogin } from "../../config/clients.ts"
 import { Flag, json, OnePart, Text } from "../control/fields.ts"
 import {
   type ControlRecord,
   type ControlRecords,
   defineKind,
+  type RecordKind,
   untilDeleted,
   type ValueOf,
   withFlow,
@@ -31,13 +34,34 @@ export const ProtectionAclRecord = defineKind(
   untilDeleted("ACL")
 )
 
-/** [the principal that a login of the flow suggests]: those whose ACLs the target applies to it instead (confirmPrincipals.ts). */
+/** [the principal that a login suggests]: those that the target applies to it instead. Releases up to 0.13.0 wrote it. */
 export const LoginPrincipalsRecord = defineKind("login-principals", OnePart, json(Schema.Array(Text)), withFlow("flow"))
+
+const SideName = Schema.Literals(["source", "target"])
+
+/**
+ * [the flow's cluster, a login, `acls.principal` or ""]: the probe's answer (proveIdentity.ts). `names` are as the cluster lists them.
+ *
+ * - confirmed: the ACLs of `names` apply to the login.
+ * - exempt: no ACL applies to it, as for a super user. `names` are what the file calls it.
+ * - unknown: ACLs apply to it, but under none of the user names that were tried.
+ */
+export const IdentityRecord = defineKind(
+  "mirror-identity",
+  Schema.Tuple([SideName, Text, Text]),
+  Schema.fromJsonString(
+    Schema.Struct({ answer: Schema.Literals(["confirmed", "exempt", "unknown"]), names: Schema.Array(Schema.String) })
+  ),
+  withFlow("flow")
+)
+
+/** [a principal]: the other name under which the target lists its ACLs. The flow's records of ACLs have that name. */
+export const ListedNameRecord = defineKind("listed-name", OnePart, json(Text), withFlow("flow"))
 
 /** [the flow's cluster, topic, principal]: onceover created this DENY WRITE there (writeBlocks.ts). */
 export const WriteBlockRecord = defineKind(
   "write-block",
-  Schema.Tuple([Schema.Literals(["source", "target"]), Text, Text]),
+  Schema.Tuple([SideName, Text, Text]),
   Flag,
   untilDeleted("ACL")
 )
@@ -64,6 +88,10 @@ type ProtectionRole = ValueOf<typeof ProtectionAclRecord>
 
 type Restorations = ValueOf<typeof RestoredAclsRecord>
 
+export type ProbedIdentity = ValueOf<typeof IdentityRecord>
+
+const toIdentityKey = (side: Side, { name, stated }: MirrorLogin) => [side, name, stated ?? ""] as const
+
 export const readStoredAcls = (records: ControlRecords) => ({
   /** The copies that the target should have. */
   listCopies: (): ReadonlyArray<string> =>
@@ -75,6 +103,13 @@ export const readStoredAcls = (records: ControlRecords) => ({
   listProtections: (): ReadonlyMap<string, ProtectionRole> =>
     new Map(ProtectionAclRecord.list(records).map(([[key], role]) => [key, role])),
   listLoginPrincipals: (login: string): ReadonlyArray<string> => LoginPrincipalsRecord.get(records, [login]) ?? [],
+  findIdentity: (side: Side, login: MirrorLogin): ProbedIdentity | undefined =>
+    IdentityRecord.get(records, toIdentityKey(side, login)),
+  mapListedNames: (): ReadonlyMap<string, string> =>
+    new Map(ListedNameRecord.list(records).map(([[name], listed]) => [name, listed])),
+  /** The copies, and the ACLs of closed topics. */
+  listCreatedKeys: (): ReadonlyArray<string> =>
+    [...CopiedAclRecord.list(records), ...ProtectionAclRecord.list(records)].map(([[key]]) => key),
   listBlocks: (side: Side): ReadonlyArray<WriteBlock> =>
     WriteBlockRecord.list(records).flatMap(([[at, topic, principal]]) => at === side ? [{ topic, principal }] : []),
   isLeftWritable: (target: string): boolean => WritableTopicRecord.get(records, [target]) === true,
@@ -90,8 +125,40 @@ export const planAclCopy = (key: string, change: "created" | "deleted" | "forgot
 export const planProtectionAcl = (key: string, role: ProtectionRole | null): ControlRecord =>
   role === null ? ProtectionAclRecord.tombstone([key]) : ProtectionAclRecord.make([key], role)
 
-export const planLoginPrincipals = (login: string, principals: ReadonlyArray<string>): ControlRecord =>
-  LoginPrincipalsRecord.make([login], principals)
+/** Empty if that answer is stored. */
+export const planIdentity = (
+  records: ControlRecords,
+  side: Side,
+  login: MirrorLogin,
+  identity: ProbedIdentity
+): ReadonlyArray<ControlRecord> => {
+  const key = toIdentityKey(side, login)
+  return isDeepStrictEqual(IdentityRecord.get(records, key), identity) ? [] : [IdentityRecord.make(key, identity)]
+}
+
+/** Stores what the target calls a principal, and moves the records of its ACLs to that name. `renameInKey` does that for an `aclKey`. */
+export const planListedName = (
+  records: ControlRecords,
+  [name, listed]: readonly [string, string],
+  renameInKey: (key: string, name: string, listed: string) => string
+): ReadonlyArray<ControlRecord> => {
+  const move = <Value>(kind: RecordKind<readonly [string], Value>) =>
+    kind.list(records).flatMap(([[key], value]) => {
+      const moved = renameInKey(key, name, listed)
+      return moved === key ? [] : [kind.make([moved], value), kind.tombstone([key])]
+    })
+  const blocks = readStoredAcls(records).listBlocks("target").filter(({ principal }) => principal === name)
+  return [
+    ...move(CopiedAclRecord),
+    ...move(RevokedAclRecord),
+    ...move(ProtectionAclRecord),
+    ...blocks.flatMap((block) => [
+      planWriteBlock("target", { ...block, principal: listed }, "created"),
+      planWriteBlock("target", block, "forgotten")
+    ]),
+    ...ListedNameRecord.get(records, [name]) === listed ? [] : [ListedNameRecord.make([name], listed)]
+  ]
+}
 
 export const planRevocation = (key: string, change: "revoked" | "resolved"): ControlRecord =>
   change === "revoked" ? RevokedAclRecord.make([key], true) : RevokedAclRecord.tombstone([key])

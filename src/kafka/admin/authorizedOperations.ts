@@ -20,9 +20,6 @@ export const DESCRIBE = 8
 /** The operations were not requested or not reported. */
 const UNKNOWN = -2_147_483_648
 
-/** Null stands for a denied DESCRIBE, which is a report too. */
-export const isReported = (operations: number | null): boolean => operations !== UNKNOWN
-
 export const allows = (operations: number, operation: number): boolean =>
   operations === UNKNOWN || ((operations >> operation) & 1) === 1
 
@@ -88,6 +85,19 @@ export const readTopicOperations = (
       )
     ),
     Effect.catchTag("UnsupportedError", () => Effect.succeed([]))
+  )
+}
+
+/** The names that the principal may not describe. Brokers deny a name whether or not a topic has it. */
+export const findHiddenTopics = (
+  cluster: Cluster,
+  names: ReadonlyArray<string>
+): Effect.Effect<ReadonlySet<string>, WireError> => {
+  const request = { topics: names.map((name) => ({ name })), allowAutoTopicCreation: false }
+  return Effect.map(
+    cluster.retrying(cluster.request({ kind: "any" }, metadata, request, { minVersion: 4 })),
+    ({ topics }) =>
+      new Set(topics.flatMap(({ errorCode, name }) => errorCode === TOPIC_AUTHORIZATION_FAILED ? name ?? [] : []))
   )
 }
 

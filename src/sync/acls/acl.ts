@@ -133,6 +133,11 @@ export const aclOfKey = (key: string): Acl | null =>
     )
   })
 
+export const renameInKey = (key: string, from: string, principal: string): string => {
+  const acl = key.includes(JSON.stringify(from)) ? aclOfKey(key) : null
+  return acl?.principal === from ? aclKey({ ...acl, principal }) : key
+}
+
 export const dedupeAcls = (acls: ReadonlyArray<Acl>): ReadonlyArray<Acl> => [
   ...new Map(acls.map((acl) => [aclKey(acl), acl])).values()
 ]

@@ -27,14 +27,8 @@ import { selectRelevant } from "./dialect.ts"
 import { isFresh } from "./guardedTopics.ts"
 import { listOtherGrants } from "./mirrorGrants.ts"
 import { listUnprotected, makeMirrorAcls, makeOpenFilter, toTargetPattern } from "./openTarget.ts"
-import {
-  getPrincipalMapping,
-  listKnownMirrors,
-  listMirrorPrincipals,
-  listOwnPrincipals,
-  mapPrincipals
-} from "./principals.ts"
-import { listPossibleMirrors } from "./possibleMirrors.ts"
+import { listMirrorPrincipals, listOwnPrincipals } from "./identity.ts"
+import { makePrincipalMapper, mapPrincipals } from "./principals.ts"
 import { listInternalResources } from "./resources.ts"
 import type { TargetActivity } from "./targetActivity.ts"
 import type { AclRoute } from "./topicCopies.ts"
@@ -57,8 +51,6 @@ export interface AclFacts extends Pick<AclContext, "config" | "flow" | "naming" 
   readonly isSourceProvenOpen?: boolean
   readonly target: TargetAcls
   readonly activity: TargetActivity
-  /** The target knows the flow under another name than its login, which could not be determined. */
-  readonly isOwnUnknown?: boolean
 }
 
 export interface AclStep {
@@ -67,6 +59,8 @@ export interface AclStep {
   readonly role: "copy" | "block" | "mirror" | "reader"
   readonly acls: ReadonlyArray<Acl>
 }
+
+export const omitEmptySteps = (steps: ReadonlyArray<AclStep>) => steps.filter(({ acls }) => acls.length > 0)
 
 export interface AclPlan {
   /** In this order, the target never allows more in between than before or after. */
@@ -78,6 +72,7 @@ export interface AclPlan {
   /** The target's ACLs after the steps, without blocks. */
   readonly planned: ReadonlyArray<Acl>
   readonly unblockable: ReadonlyArray<UnblockableTopic>
+  readonly spared: ReadonlySet<string>
   /** The topics that the source protects, and whose copies may be open to everyone even after the steps. */
   readonly unprotected: ReadonlyArray<AclRoute>
 }
@@ -150,10 +145,9 @@ const listMovedGroups = (records: ControlRecords, topics: ReadonlyArray<AclRoute
 const toCopyInputs = (facts: AclFacts, blocks: ReadonlyArray<Acl>): CopyInputs => {
   const { config, flow, naming, records, source, target, activity } = facts
   const { ownTopics, ...topics } = classifyTopics(facts)
-  const mapping = getPrincipalMapping(flow)
+  const mapping = makePrincipalMapper(facts)
   const stored = readStoredAcls(records)
   const copied = stored.listEverCopied()
-  const mirror = listKnownMirrors(config, flow, "target", records)
   return {
     ...topics,
     naming,
@@ -165,9 +159,9 @@ const toCopyInputs = (facts: AclFacts, blocks: ReadonlyArray<Acl>): CopyInputs =
       ...ownTopics.map((name) => toLiteral(TOPIC_RESOURCE, name)),
       ...target.targetNames
     ],
-    mirror,
-    possibleMirrors: mirror && listPossibleMirrors(facts, "target", target.acls, mirror),
-    own: facts.isOwnUnknown === true ? null : listOwnPrincipals(config, flow, records),
+    mirror: listMirrorPrincipals(facts, "target"),
+    own: listOwnPrincipals(facts),
+    closed: listClosedTopics(records),
     copied,
     movedGroups: listMovedGroups(records, topics.topics),
     mayBeOpen: target.mayBeOpen,
@@ -175,7 +169,9 @@ const toCopyInputs = (facts: AclFacts, blocks: ReadonlyArray<Acl>): CopyInputs =
     isRevoking: flow.control.aclsStrict || copiesAll(flow),
     full: !copiesAll(flow) ? null : {
       sourceNames: target.sourceNames,
-      sourceMirror: (listMirrorPrincipals(config, flow, "source") ?? []).map((name) => mapping.get(name) ?? name),
+      sourceMirror: listMirrorPrincipals({ ...facts, opposite: source?.opposite }, "source").map((name) =>
+        mapping(name) ?? name
+      ),
       inherited: new Set(mapPrincipals(mapping, source?.inherited ?? []).map(aclKey)),
       withdrawn: stored.listRevoked(),
       ...findEvidence(activity, ownTopics, topics.handedOver)
@@ -184,28 +180,21 @@ const toCopyInputs = (facts: AclFacts, blocks: ReadonlyArray<Acl>): CopyInputs =
 }
 
 const planTargetBlocks = (
-  { config, flow, records, target }: AclFacts,
+  facts: AclFacts,
   topics: ReadonlyArray<AclRoute>,
   acls: ReadonlyArray<Acl>,
   recorded: ReadonlyArray<Acl>
 ) => {
+  const { flow, records, target } = facts
   const isStandby = makeStandbyFilter(readCommands(records))
   const { isLeftWritable } = readStoredAcls(records)
   const standby = topics.filter((route) => isStandby(route.source) && !isLeftWritable(route.target))
   const names = new Set(standby.map((route) => route.target))
   const wanted = flow.control.isStandbyReadOnly ? standby : []
-  const { blocks, unblockable } = planBlocks({
-    config,
-    flow,
-    side: "target",
-    records,
-    acls,
-    topics: wanted,
-    mayBeOpen: target.mayBeOpen
-  })
+  const plan = planBlocks({ ...facts, side: "target", acls, topics: wanted, mayBeOpen: target.mayBeOpen })
   const effective = omitAcls(recorded, omitAcls(recorded, target.acls))
-  const stale = omitAcls(recorded, blocks).filter(({ resourceName }) => names.has(resourceName))
-  return { blocks, unblockable, missing: omitAcls(blocks, effective), stale }
+  const stale = omitAcls(recorded, plan.blocks).filter(({ resourceName }) => names.has(resourceName))
+  return { ...plan, missing: omitAcls(plan.blocks, effective), stale }
 }
 
 /** The keys of deleted copies that the operator has restored, or whose originals are gone too. */
@@ -228,7 +217,7 @@ export const findUnprotectedCopies = (
 
 /** Closes a copy that only mirrors have used, or that has lost the ACLs that it had. Any other may have its own users. */
 const planClosing = (facts: AclFacts, { own, topics }: CopyInputs): ReadonlyArray<Acl> => {
-  const { config, flow, records, target } = facts
+  const { records, target } = facts
   if (own === null || !target.mayBeOpen) return []
   const hadAcls = new Set(listCopiedAcls(records).filter(isOnTopics).map(({ resourceName }) => resourceName))
   const findOwnership = indexOwnership(records)
@@ -237,7 +226,7 @@ const planClosing = (facts: AclFacts, { own, topics }: CopyInputs): ReadonlyArra
     return id === undefined || isUnused || hadAcls.has(name) || isFresh(findOwnership({ name, id }))
   })
   const due = findUnprotectedCopies(facts, target.acls, closable)
-    .filter((route) => listOtherGrants(config, flow, own, route.target) !== null)
+    .filter((route) => listOtherGrants(facts, route.target) !== null)
   return makeMirrorAcls(own, due.map(toTargetPattern))
 }
 
@@ -272,9 +261,9 @@ export const planAcls = (facts: AclFacts): AclPlan => {
   const closed = [...protection, ...copies.missing].filter(makeOpenFilter(facts.target))
   const mirrorAcls = makeMirrorAcls(inputs.own ?? [], closed)
   const otherGrants = [...new Set(closed.filter(isOnTopics).map(({ resourceName }) => resourceName))]
-    .flatMap((topic) => listOtherGrants(facts.config, facts.flow, inputs.own ?? [], topic) ?? [])
+    .flatMap((topic) => listOtherGrants(facts, topic) ?? [])
   const planned = [...omitAcls(inputs.target, copies.revoked), ...mirrorAcls, ...otherGrants, ...copies.missing]
-  const { blocks, missing, stale, unblockable } = planTargetBlocks(facts, inputs.topics, planned, recorded)
+  const { blocks, missing, spared, stale, unblockable } = planTargetBlocks(facts, inputs.topics, planned, recorded)
   // A DENY that turns from a copy into a block, or back, only gets the other record.
   const revoked = omitAcls(copies.revoked, blocks)
   const lifted = omitAcls(stale, planned)
@@ -296,13 +285,5 @@ export const planAcls = (facts: AclFacts): AclPlan => {
     ...(facts.source === null ? [] : listResolved(inputs)).map((key) => planRevocation(key, "resolved"))
   ]
   const unprotected = findUnprotectedCopies(facts, planned, facts.topics)
-  return {
-    steps: steps.filter(({ acls }) => acls.length > 0),
-    obsolete,
-    inputs,
-    copies,
-    planned,
-    unblockable,
-    unprotected
-  }
+  return { steps: omitEmptySteps(steps), obsolete, inputs, copies, planned, unblockable, spared, unprotected }
 }

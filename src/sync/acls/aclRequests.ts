@@ -14,6 +14,7 @@ import { NONE, SECURITY_DISABLED, UNKNOWN_SERVER_ERROR } from "../../kafka/wire/
 import { type Acl, aclKey, describeAcl, toOperation } from "./acl.ts"
 import { markInert } from "./dialect.ts"
 import { poll } from "../../kafka/wire/poll.ts"
+import { isRetriable } from "../../kafka/wire/retry.ts"
 
 /** A change of ACLs failed, or did not take effect in time. */
 export class AclError extends plainError("AclError") {}
@@ -24,24 +25,26 @@ const ACLS_PER_REQUEST = 1_000
 const POLL_MS = 50
 const PROPAGATION_TIMEOUT_MS = 30_000
 
-const requestAcls = Effect.fnUntraced(function*(cluster: Cluster, to: Destination) {
-  const response = yield* cluster.request(to, describeAcls, {
-    resourceTypeFilter: ANY,
-    resourceNameFilter: null,
-    patternTypeFilter: ANY,
-    principalFilter: null,
-    hostFilter: null,
-    operation: ANY,
-    permissionType: ANY
-  })
-  if (response.errorCode === SECURITY_DISABLED) return null
-  if (response.errorCode !== NONE) {
-    return yield* brokerError("DescribeAcls", response.errorCode, `cluster "${cluster.name}"`, response.errorMessage)
+const requestAcls = Effect.fnUntraced(
+  function*(cluster: Cluster, to: Destination, principalFilter: string | null = null) {
+    const response = yield* cluster.request(to, describeAcls, {
+      resourceTypeFilter: ANY,
+      resourceNameFilter: null,
+      patternTypeFilter: ANY,
+      principalFilter,
+      hostFilter: null,
+      operation: ANY,
+      permissionType: ANY
+    })
+    if (response.errorCode === SECURITY_DISABLED) return null
+    if (response.errorCode !== NONE) {
+      return yield* brokerError("DescribeAcls", response.errorCode, `cluster "${cluster.name}"`, response.errorMessage)
+    }
+    return response.resources.flatMap(({ acls, patternType, resourceName, resourceType }) =>
+      acls.map((acl): Acl => ({ resourceType, resourceName, patternType, ...acl }))
+    )
   }
-  return response.resources.flatMap(({ acls, patternType, resourceName, resourceType }) =>
-    acls.map((acl): Acl => ({ resourceType, resourceName, patternType, ...acl }))
-  )
-})
+)
 
 /** Null if the cluster has no authorizer or no ACL API. Fails with BrokerError if access is denied. */
 export const fetchAcls = (cluster: Cluster): Effect.Effect<ReadonlyArray<Acl> | null, WireError> =>
@@ -49,6 +52,31 @@ export const fetchAcls = (cluster: Cluster): Effect.Effect<ReadonlyArray<Acl> | 
     Effect.flatMap((acls) => acls === null ? Effect.succeed(null) : markInert(cluster, acls)),
     Effect.catchTag("UnsupportedError", () => Effect.succeed(null))
   )
+
+const describeAccess = (acls: ReadonlyArray<Acl>): string =>
+  acls.map((acl) => aclKey({ ...acl, principal: "" })).toSorted().join()
+
+/** Maps what a listing calls these principals to their names, where that differs. Of two with equal ACLs, either serves. */
+export const findAliases = Effect.fnUntraced(
+  function*(cluster: Cluster, listed: ReadonlyArray<Acl>, names: Set<string>) {
+    const byPrincipal = Map.groupBy(listed, ({ principal }) => principal)
+    const aliases = new Map<string, string>()
+    for (const name of names.difference(byPrincipal)) {
+      const acls = (yield* cluster.retrying(requestAcls(cluster, { kind: "any" }, name))) ?? []
+      if (acls.length === 0) continue
+      const access = describeAccess(acls)
+      const [alias] =
+        byPrincipal.entries().find(([other, its]) =>
+          its.length === acls.length && !names.has(other) && !aliases.has(other) && describeAccess(its) === access
+        ) ?? []
+      if (alias === undefined) {
+        return yield* new AclError({ what: `the ACLs of ${name} changed while they were listed` })
+      }
+      aliases.set(alias, name)
+    }
+    return aliases
+  }
+)
 
 /** True also if the brokers are too old to report it. */
 export const mayAlterAcls = (cluster: Cluster): Effect.Effect<boolean, WireError> =>
@@ -83,6 +111,9 @@ const REQUESTS = {
     )
 }
 
+/** Whether the ACL was definitely not changed. A request that timed out may still take effect. */
+export const isRejected = (error: BrokerError): boolean => !isRetriable(error) && error.code !== UNKNOWN_SERVER_ERROR
+
 /** Returns the error of each ACL that failed. */
 export const changeAcls = Effect.fnUntraced(
   function*(
@@ -112,25 +143,27 @@ export interface ChangedAcls {
 }
 
 /** Waits until every broker enforces the changes. The controller responds before the brokers have them. */
-export const awaitAcls = Effect.fnUntraced(function*(cluster: Cluster, { created, deleted }: ChangedAcls) {
-  if (created.length + deleted.length === 0) return
-  const [wanted, unwanted] = [new Set(created.map(aclKey)), new Set(deleted.map(aclKey))]
-  const isBehind = ({ id }: { readonly id: number }) =>
-    Effect.map(requestAcls(cluster, { kind: "broker", id }), (acls) => {
-      const listed = new Set(acls?.map(aclKey))
-      return !wanted.isSubsetOf(listed) || !unwanted.isDisjointFrom(listed)
+export const awaitAcls = Effect.fnUntraced(
+  function*(cluster: Cluster, changed: ChangedAcls, toKey: typeof aclKey = aclKey) {
+    const [wanted, unwanted] = [new Set(changed.created.map(toKey)), new Set(changed.deleted.map(toKey))]
+    if (wanted.size + unwanted.size === 0) return
+    const isBehind = ({ id }: { readonly id: number }) =>
+      Effect.map(requestAcls(cluster, { kind: "broker", id }), (acls) => {
+        const listed = new Set(acls?.map(toKey))
+        return !wanted.isSubsetOf(listed) || !unwanted.isDisjointFrom(listed)
+      })
+    const listBehind = Effect.flatMap(
+      cluster.brokers,
+      (all) => Effect.filter(all, isBehind, { concurrency: "unbounded" })
+    )
+    const [behind] = yield* poll(cluster.retrying(listBehind), {
+      intervalMs: POLL_MS,
+      timeoutMs: PROPAGATION_TIMEOUT_MS,
+      until: (brokers) => brokers.length === 0
     })
-  const listBehind = Effect.flatMap(
-    cluster.brokers,
-    (all) => Effect.filter(all, isBehind, { concurrency: "unbounded" })
-  )
-  const [behind] = yield* poll(cluster.retrying(listBehind), {
-    intervalMs: POLL_MS,
-    timeoutMs: PROPAGATION_TIMEOUT_MS,
-    until: (brokers) => brokers.length === 0
-  })
-  if (behind === undefined) return
-  const what =
-    `broker ${behind.id} of "${cluster.name}" has not applied the changed ACLs. Check that broker, and run the command again`
-  return yield* new AclError({ what })
-})
+    if (behind === undefined) return
+    const what =
+      `broker ${behind.id} of "${cluster.name}" has not applied the changed ACLs. Check that broker, and run the command again`
+    return yield* new AclError({ what })
+  }
+)

@@ -10,8 +10,9 @@ import { type ControlLog } from "../../flow/control/controlLog.ts"
 import type { ControlRecord, ControlRecords } from "../../flow/control/recordKind.ts"
 import type { Naming } from "../../topics/naming.ts"
 import { type Acl, aclOfKey, omitAcls, type ResourcePattern } from "./acl.ts"
-import { AclError, fetchAcls } from "./aclRequests.ts"
+import { AclError, fetchAcls, findAliases } from "./aclRequests.ts"
 import { type AclDialect, readDialect } from "./dialect.ts"
+import { getPrincipalMapping, mapPrincipals } from "./principals.ts"
 import { mayBeOpenByDefault, readClientResources } from "./resources.ts"
 import type { AclRoute } from "./topicCopies.ts"
 import { listBlocks, resemblesBlock } from "./writeBlocks.ts"
@@ -39,6 +40,8 @@ export interface SourceAcls {
   readonly acls: ReadonlyArray<Acl>
   /** The ACLs that the opposite direction has copied to the source, whether they still exist or not. */
   readonly inherited: ReadonlyArray<Acl>
+  /** Its control records, if the flow needs them. */
+  readonly opposite?: ControlRecords
 }
 
 export interface TargetAcls {
@@ -64,15 +67,13 @@ export const listClosedTopics = (records: ControlRecords): ReadonlySet<string> =
 
 /** What the flows that write to the source have created there. */
 const readInboundAcls = Effect.fnUntraced(function*(source: Cluster, flow: ResolvedFlow, mayHaveBlocks: boolean) {
-  if (!mayHaveBlocks && !copiesAll(flow)) return { blocks: [], inherited: [] }
+  if (!mayHaveBlocks && !copiesAll(flow)) return { blocks: [], opposite: new Map<string, string>() }
   const { name } = oppositeOf(flow)
   const { flows, unread } = yield* readOtherFlows(source)
   const needed = unread.find((other) => other.name === name || (mayHaveBlocks && other.cause === "unavailable"))
   if (needed !== undefined) return yield* new AclError({ what: needed.reason })
-  return {
-    blocks: flows.flatMap(({ records }) => listBlocks(records, "target")),
-    inherited: flows.flatMap((other) => other.name === name ? listCopiedAcls(other.records) : [])
-  }
+  const opposite: ControlRecords = flows.find((other) => other.name === name)?.records ?? new Map()
+  return { blocks: flows.flatMap(({ records }) => listBlocks(records, "target")), opposite }
 })
 
 /** Null if the source has no authorizer. */
@@ -82,12 +83,14 @@ export const readSourceAcls = Effect.fnUntraced(
     if (listed === null) return null
     const mayHaveBlocks = listed.some(resemblesBlock)
     const own = mayHaveBlocks ? listBlocks(yield* read, "source") : []
-    const { blocks, inherited } = yield* readInboundAcls(source, flow, mayHaveBlocks)
+    const { blocks, opposite } = yield* readInboundAcls(source, flow, mayHaveBlocks)
     const acls = omitAcls(listed, [...own, ...blocks])
     // A command may have removed a block, and then its record, since the listing.
     const unrecorded = acls.filter(resemblesBlock)
     const removed = unrecorded.length === 0 ? [] : omitAcls(unrecorded, (yield* fetchAcls(source)) ?? [])
-    return { acls: omitAcls(acls, removed), inherited } satisfies SourceAcls
+    const aliases = yield* findAliases(source, listed, new Set(getPrincipalMapping(flow).keys()))
+    const rename = (some: ReadonlyArray<Acl>) => mapPrincipals((name) => aliases.get(name) ?? name, some)
+    return { acls: rename(omitAcls(acls, removed)), inherited: rename(listCopiedAcls(opposite)), opposite }
   }
 )
 

@@ -2,23 +2,23 @@
  * One pass of the ACL sync (aclPlan.ts has the rules). It changes only what differs, so it is safe to repeat. If the
  * source's ACLs cannot be read, no copy is deleted.
  */
-import { Clock, Effect, Result } from "effect"
+import { Clock, Effect } from "effect"
 import type { ResolvedFlow } from "../../config/types.ts"
 import { listTopics, pluralize } from "../../util/plural.ts"
-import { toNotes } from "../../kafka/admin/changes.ts"
-import { describeAcl, isDeny, omitAcls } from "./acl.ts"
+import { onDemand, toNotes } from "../../kafka/admin/changes.ts"
+import { describeAcl } from "./acl.ts"
 import { makeAclCommands } from "./aclCommands.ts"
-import { type AclFacts, type AclPlan, planAcls } from "./aclPlan.ts"
-import { type AclContext, copiesAll, listCopiedAcls, readSourceAcls, readTargetAcls } from "./aclState.ts"
-import { applySteps, listChangedAcls } from "./applySteps.ts"
-import { confirmPrincipals, findSelfDenial } from "./confirmPrincipals.ts"
+import { type AclPlan, type AclStep, planAcls } from "./aclPlan.ts"
+import { type AclContext, copiesAll, readSourceAcls, readTargetAcls } from "./aclState.ts"
+import { applySteps } from "./applySteps.ts"
+import { listSubjects, planWithProof, toTargetSite } from "./proveIdentity.ts"
 import { countRestoration, listRecreated } from "./deletedCopies.ts"
 import { proveSourceOpen } from "./openSource.ts"
 import { describeUnprotected } from "./openTarget.ts"
 import { mayBeOpenByDefault } from "./resources.ts"
-import { describeSteps, toChanges } from "./stepMessages.ts"
+import { describeSteps, PROBE_NOTE, toChanges } from "./stepMessages.ts"
 import { readTargetActivity } from "./targetActivity.ts"
-import { listBlocks } from "./writeBlocks.ts"
+import { listBlocks, planBlocks } from "./writeBlocks.ts"
 import type { WithCommands } from "../../flow/commands/follower.ts"
 import type { ControlRecords } from "../../flow/control/recordKind.ts"
 import { toClusterAddress } from "../../flow/findings/adminCommand.ts"
@@ -77,58 +77,54 @@ const readClusterAcls = Effect.fnUntraced(function*(context: AclContext) {
   return { source, maySourceBeOpen, isSourceProvenOpen, target, activity }
 })
 
+const describeSpared = (principal: string): string =>
+  `${principal} would get no write block, because it is a mirror: an ACL lets it write to onceover's own topics`
+
 /** The changes that a pass would make, and a note for each ACL that it would leave out. Null without an authorizer. */
 export const previewAclSync = Effect.fnUntraced(function*(context: AclContext) {
   const acls = yield* readClusterAcls(context)
   if (acls === null) return null
-  const plan = planAcls({ ...context, ...acls, records: yield* context.controlLog.read })
-  const cluster = context.flow.target
-  const notes = listNotes(context, plan).map(describeFinding)
-  return [...toChanges(cluster, plan.steps), ...toNotes(cluster, notes)]
+  const facts = { ...context, ...acls, records: yield* context.controlLog.read }
+  const [plan, { control, source, target }] = [planAcls(facts), context.flow]
+  const onSource = control.isStandbyReadOnly ? acls.source?.acls ?? [] : []
+  const subjects = listSubjects(toTargetSite(context), { ...facts, listed: acls.target.acls, steps: plan.steps })
+  // If no ACL has the mirror's presumed name, the probe may find it among the principals of the DENYs.
+  const isNamed = acls.target.acls.some(({ principal }) => plan.inputs.mirror.includes(principal))
+  const isCertain = ({ role }: AclStep) => isNamed || role !== "block"
+  return [
+    ...plan.steps.flatMap((step) =>
+      toChanges(target, [step]).map((change) => isCertain(step) ? change : onDemand(change))
+    ),
+    ...toNotes(target, subjects.size > 0 && !control.aclsDryRun ? [PROBE_NOTE] : []),
+    ...toNotes(target, [...listNotes(context, plan).map(describeFinding), ...plan.spared.values().map(describeSpared)]),
+    ...toNotes(source, [...planBlocks({ ...facts, side: "source", acls: onSource }).spared].map(describeSpared))
+  ]
 })
 
-const NO_CHANGES = { changed: 0, done: [], problems: [], notes: [], isPartial: false, present: [] } as const
+const NO_CHANGES = { changed: 0, done: [], problems: [], notes: [], isPartial: false } as const
 
-const applyPlan = Effect.fnUntraced(function*(options: AclSyncOptions, plan: AclPlan, keepsRecords: boolean) {
-  const { clusters, controlLog, flow, onChange } = options
-  const notes = listNotes(options, plan)
-  if (flow.control.aclsDryRun) {
-    const steps = makeFindings("acl-dry-run", aboutFlow(flow.name), describeSteps("dry run", plan.steps))
-    return { ...NO_CHANGES, notes: [...notes, ...steps] }
+const applyPlan = Effect.fnUntraced(
+  function*(options: AclSyncOptions, plan: AclPlan, keepsRecords: boolean, unproven: string | null) {
+    const { controlLog, flow, onChange } = options
+    const notes = listNotes(options, plan)
+    if (flow.control.aclsDryRun) {
+      const steps = makeFindings("acl-dry-run", aboutFlow(flow.name), describeSteps("dry run", plan.steps))
+      return { ...NO_CHANGES, notes: [...notes, ...steps] }
+    }
+    const site = { ...toTargetSite(options), keepsRecords, isUnproven: unproven !== null }
+    const { done, problems } = yield* applySteps(site, plan.steps)
+    if (unproven !== null) problems.unshift(`no DENY is created and no topic is closed, because ${unproven}`)
+    const changes = describeSteps("made", done)
+    for (const change of changes) onChange(change)
+    if (problems.length === 0 && !keepsRecords) yield* controlLog.write(plan.obsolete)
+    // The default mode also runs where the mirror was never meant to change ACLs. Findings name the access that is lost there.
+    const isPartial = problems.length > 0 && copiesAll(flow)
+    return { changed: changes.length, done, problems: limitProblems(problems), notes, isPartial }
   }
-  const { done, problems } = yield* applySteps(
-    { cluster: clusters.targetAdmin, side: "target", controlLog, keepsRecords },
-    plan.steps
-  )
-  const changes = describeSteps("made", done)
-  for (const change of changes) onChange(change)
-  if (problems.length === 0 && !keepsRecords) yield* controlLog.write(plan.obsolete)
-  // The default mode also runs where the mirror was never meant to change ACLs. Findings name the access that is lost there.
-  const isPartial = problems.length > 0 && copiesAll(flow)
-  return { changed: changes.length, done, problems: limitProblems(problems), notes, isPartial }
-})
+)
 
 /** A broker may not list an ACL yet that this or another process has just created. */
 const CONFIRM_DELETION_MS = 1_000
-
-/** Plans a pass. Before the pass closes a topic, the flow's principals are confirmed. */
-const planConfirmed = Effect.fnUntraced(
-  function*(options: AclSyncOptions, acls: Omit<AclFacts, keyof AclContext | "records">) {
-    const makePlan = (isOwnUnknown: boolean) =>
-      Effect.map(options.controlLog.read, (records) => ({
-        records,
-        plan: planAcls({ ...options, ...acls, records, isOwnUnknown })
-      }))
-    const first = yield* makePlan(false)
-    const closes = !options.flow.control.aclsDryRun && first.plan.steps.some(({ role }) => role === "mirror")
-    if (!closes) return { ...first, problems: [] }
-    const confirmed = yield* Effect.result(
-      confirmPrincipals(options, [...acls.source?.acls ?? [], ...acls.target.acls])
-    )
-    if (Result.isSuccess(confirmed)) return { ...confirmed.success ? yield* makePlan(false) : first, problems: [] }
-    return { ...yield* makePlan(true), problems: [`no topic is closed: ${confirmed.failure.message}`] }
-  }
-)
 
 /** Returns null, and changes nothing, if ACLs seem to have been deleted and that has to be confirmed. */
 const attemptSync = Effect.fnUntraced(function*(options: AclSyncOptions, isConfirming: boolean) {
@@ -136,34 +132,24 @@ const attemptSync = Effect.fnUntraced(function*(options: AclSyncOptions, isConfi
   const listedAtMs = yield* Clock.currentTimeMillis
   const acls = yield* readClusterAcls(options)
   if (acls === null) return NO_CHANGES
+  const makePlan = Effect.map(controlLog.read, (records) => {
+    const plan = planAcls({ ...options, ...acls, records })
+    const clues = plan.unprotected.length > 0 ? [...acls.source?.acls ?? [], ...acls.target.acls] : []
+    return { plan, records, listed: acls.target.acls, steps: plan.steps, clues }
+  })
   const change = Effect.gen(function*() {
-    const { plan, problems, records } = yield* planConfirmed(options, acls)
+    const { plan, records, unproven } = yield* planWithProof(toTargetSite(options), makePlan)
     if (!isConfirming && !flow.control.aclsDryRun && listRecreated(records, plan.steps).length > 0) return null
     const keepsRecords = listUnanswered(records, "target", ["CreateAcls"]).some((one) => mayArrive(one, listedAtMs))
-    const report = yield* applyPlan(options, plan, keepsRecords)
+    const report = yield* applyPlan(options, plan, keepsRecords, unproven)
     const atMs = yield* Clock.currentTimeMillis
     yield* controlLog.write(countRestoration(records, listRecreated(records, report.done), atMs))
-    const { created, deleted } = listChangedAcls(report.done)
-    const present = [...omitAcls(acls.target.acls, deleted), ...created]
-    return { ...report, problems: [...problems, ...report.problems], present }
+    return report
   })
   return yield* options.withCommands?.(() => change) ?? change
 })
 
-const runPass = Effect.fnUntraced(function*(options: AclSyncOptions) {
+export const syncAcls = Effect.fn("syncAcls")(function*(options: AclSyncOptions) {
   const report = yield* attemptSync(options, false)
   return report ?? (yield* Effect.delay(attemptSync(options, true), CONFIRM_DELETION_MS)) ?? NO_CHANGES
-})
-
-/** If one of the flow's own DENYs has hit the mirror, a second pass deletes it. */
-export const syncAcls = Effect.fn("syncAcls")(function*(options: AclSyncOptions) {
-  const { present, ...report } = yield* runPass(options)
-  const records = yield* options.controlLog.read
-  const recorded = [...listBlocks(records, "target"), ...listCopiedAcls(records)].filter(isDeny)
-  const own = options.flow.control.aclsDryRun ? [] : omitAcls(recorded, omitAcls(recorded, present))
-  const isDenied = yield* Effect.result(findSelfDenial(options, own, options.topics))
-  if (Result.isFailure(isDenied)) return { ...report, problems: [...report.problems, isDenied.failure.message] }
-  if (!isDenied.success) return report
-  const { present: _, ...second } = yield* runPass(options)
-  return { ...second, changed: report.changed + second.changed }
 })

@@ -4,17 +4,14 @@
  */
 import { Effect } from "effect"
 import type { Cluster } from "../../kafka/wire/cluster.ts"
-import type { BrokerError } from "../../kafka/wire/errors.ts"
-import { UNKNOWN_SERVER_ERROR } from "../../kafka/wire/protocol/errorCodes.ts"
-import { isRetriable } from "../../kafka/wire/retry.ts"
 import { withGracePeriod } from "../../util/timeout.ts"
 import { type Acl, aclKey, isAllow, isDeny, moveAcl, omitAcls } from "./acl.ts"
 import type { AclStep } from "./aclPlan.ts"
-import { AclError, awaitAcls, type ChangedAcls, changeAcls } from "./aclRequests.ts"
+import { AclError, awaitAcls, type ChangedAcls, changeAcls, isRejected } from "./aclRequests.ts"
 import type { AclLog } from "./aclState.ts"
 import { AclIndex } from "./authorizer.ts"
 import { isLimitedBy } from "./denies.ts"
-import type { FlowSide } from "./principals.ts"
+import type { FlowSide } from "./identity.ts"
 import { forgetBlock, recordBlock } from "./writeBlocks.ts"
 import { trackRequest } from "../../flow/control/unansweredRequests.ts"
 import { planAclCopy, planProtectionAcl } from "../../flow/state/acls.ts"
@@ -26,13 +23,16 @@ export interface AclSite {
   readonly controlLog: AclLog
   /** An unanswered CreateAcls may bring a deleted ACL back, so its record stays until a later step deletes it again. */
   readonly keepsRecords?: boolean
+  /** The probe has failed, so the ACLs that could lock the mirror out must wait. */
+  readonly isUnproven?: boolean
 }
 
 /** After half a step, an ACL is recorded but missing, as if another tool had deleted it. */
 const STEP_GRACE_MS = 2_000
 
-/** Whether the ACL was definitely not created. A request that timed out may still take effect. */
-const isRejected = (error: BrokerError): boolean => !isRetriable(error) && error.code !== UNKNOWN_SERVER_ERROR
+/** The ACLs of a step that would lock the mirror out if it had another principal than the plan assumes. */
+export const listAclsToProve = ({ acls, action, role }: AclStep): ReadonlyArray<Acl> =>
+  action === "delete" ? [] : acls.filter((acl) => role === "mirror" || isDeny(acl))
 
 /**
  * A mirror's ACL is recorded only afterwards, because the control topic must be closed before it has a record. If that record is lost,
@@ -107,7 +107,9 @@ export const applySteps = Effect.fnUntraced(function*(site: AclSite, steps: Read
   const done: Array<AclStep> = []
   const problems: Array<string> = []
   for (const step of steps) {
-    const acls = step.acls.filter((acl) =>
+    const unproven = site.isUnproven === true ? listAclsToProve(step) : []
+    if (step.role === "mirror") { for (const acl of unproven) withoutMirror.add(acl) }
+    const acls = omitAcls(step.acls, unproven).filter((acl) =>
       !mustWait(failed, step.action, acl) && withoutMirror.listOverlapping(acl).length === 0
     )
     for (const acl of omitAcls(step.acls, acls)) failed.add(acl)

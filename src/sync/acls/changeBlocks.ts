@@ -1,6 +1,5 @@
 /** Adds and removes write blocks outside the periodic sync. Each change has reached every broker when it returns. */
 import { Effect } from "effect"
-import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
 import { orIfDenied } from "../../kafka/wire/denied.ts"
 import { readCommands } from "../../flow/state/flowCommands.ts"
 import type { ConnectedFlow } from "../../topics/connectedFlow.ts"
@@ -8,6 +7,7 @@ import { aclKey, omitAcls } from "./acl.ts"
 import { type AclStep, makeStandbyFilter } from "./aclPlan.ts"
 import { AclError, awaitAcls, fetchAcls, mayAlterAcls } from "./aclRequests.ts"
 import { type AclSite, applySteps } from "./applySteps.ts"
+import { planWithProof, type ProbingSite, toTargetSite } from "./proveIdentity.ts"
 import type { AclRoute } from "./topicCopies.ts"
 import { blocksWrites, forgetBlock, listBlocks, planBlocks } from "./writeBlocks.ts"
 import { awaitUnanswered, listUnanswered } from "../../flow/control/unansweredRequests.ts"
@@ -20,22 +20,25 @@ const applyOrFail = Effect.fnUntraced(function*(site: AclSite, step: AclStep) {
   if (what !== undefined) return yield* new AclError({ what })
 })
 
-/** Leaves out what cannot be blocked; the snapshot has those findings. Returns the number of blocks on these topics. */
-export const addBlocks = Effect.fnUntraced(function*(
-  { config, flow }: { readonly config: ResolvedConfig; readonly flow: ResolvedFlow },
-  site: AclSite,
-  topics: ReadonlyArray<AclRoute>
-) {
-  const { cluster, controlLog, side } = site
-  if (!blocksWrites(flow) || topics.length === 0) return 0
+/** Leaves out what cannot be blocked; the snapshot has those findings. */
+export const addBlocks = Effect.fnUntraced(function*(site: ProbingSite, topics: ReadonlyArray<AclRoute>) {
+  const { cluster, controlLog, flow, side } = site
+  if (!blocksWrites(flow) || topics.length === 0) return
   const listed = yield* orIfDenied(fetchAcls(cluster), null)
-  if (listed === null || !(yield* mayAlterAcls(cluster))) return 0
-  const records = yield* controlLog.read
-  const acls = omitAcls(listed, listBlocks(records, side))
-  const { blocks } = planBlocks({ config, flow, side, records, acls, topics })
-  yield* applyOrFail(site, { action: "create", role: "block", acls: omitAcls(blocks, listed) })
+  if (listed === null || !(yield* mayAlterAcls(cluster))) return
+  const makePlan = Effect.map(controlLog.read, (records) => {
+    const { blocks } = planBlocks({ ...site, records, acls: omitAcls(listed, listBlocks(records, side)), topics })
+    return {
+      blocks,
+      records,
+      listed,
+      steps: [{ action: "create", role: "block", acls: omitAcls(blocks, listed) }] as const
+    }
+  })
+  const { blocks, steps: [step], unproven } = yield* planWithProof(site, makePlan)
+  if (unproven !== null) return yield* new AclError({ what: `writes are not blocked, because ${unproven}` })
+  yield* applyOrFail(site, step)
   yield* awaitAcls(cluster, { created: blocks, deleted: [] })
-  return blocks.length
 })
 
 /** Deletes the blocks at once, and again whenever an unanswered CreateAcls brings one back. Their records stay. */
@@ -72,11 +75,10 @@ export const removeBlocks = Effect.fnUntraced(
  * their records from the standby: the next ACL sync tries again, and reports it.
  */
 export const blockNewTopics = (connected: ConnectedFlow, topics: ReadonlyArray<AclRoute>): Effect.Effect<void> => {
-  const { clusters, controlLog, flow } = connected
+  const { controlLog, flow } = connected
   if (!blocksWrites(flow)) return Effect.void
   return Effect.ignore(Effect.flatMap(controlLog.read, (records) => {
     const isStandby = makeStandbyFilter(readCommands(records))
-    const site: AclSite = { cluster: clusters.targetAdmin, side: "target", controlLog }
-    return addBlocks(connected, site, topics.filter(({ source }) => isStandby(source)))
+    return addBlocks(toTargetSite(connected), topics.filter(({ source }) => isStandby(source)))
   }))
 }

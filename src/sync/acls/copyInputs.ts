@@ -43,12 +43,12 @@ export interface CopyInputs {
   readonly handedOver: ReadonlyArray<string>
   /** The resources that belong to the target, including those that were handed over. */
   readonly targetOwn: ReadonlyArray<ResourcePattern>
-  /** The principals of the file's flows on the target. Null if only the brokers know them (mTLS, OAuth). */
-  readonly mirror: ReadonlyArray<string> | null
-  /** Also has the principals that may be a mirror's (possibleMirrors.ts). */
-  readonly possibleMirrors: ReadonlyArray<string> | null
+  /** The principals of the file's flows on the target, as far as they have names. */
+  readonly mirror: ReadonlyArray<string>
   /** This flow's principals. Null if they are unknown. */
   readonly own: ReadonlyArray<string> | null
+  /** The target topics that the flow has recorded as closed, for whichever login it had then. */
+  readonly closed: ReadonlySet<string>
   readonly movedGroups: ReadonlyArray<MovedGroup>
   /** Keys of the ACLs that this flow has copied. */
   readonly copied: ReadonlySet<string>

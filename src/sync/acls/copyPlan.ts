@@ -23,6 +23,7 @@ import { type AclCopy, DenyPlan, isLimitedBy, type MissingDeny } from "./denies.
 import { isEnforceable, NO_RANGES } from "./dialect.ts"
 import { copyUnchanged, listFullCopies, makeExpander } from "./fullCopies.ts"
 import { resemblesProtection } from "./openTarget.ts"
+import { listWritingMirrors } from "./resources.ts"
 import { TargetRules } from "./targetRules.ts"
 import { type AclRoute, copyToTopic, listPrefixCopies, listTopicCopies } from "./topicCopies.ts"
 
@@ -157,7 +158,7 @@ const makePlanner = (inputs: CopyInputs): Planner => {
   )
   const denies = new DenyPlan({
     source: inputs.source,
-    mirror: inputs.possibleMirrors,
+    mirror: [...inputs.mirror, ...listWritingMirrors(inputs.target)],
     permanent,
     mayCreate: (deny) => rules.findObstacle(deny) === null
   })
@@ -165,10 +166,9 @@ const makePlanner = (inputs: CopyInputs): Planner => {
 }
 
 /** The copies that would be open to everyone without the mirror's ACL. */
-const listClosed = ({ mayBeOpen, mirror, own, target }: CopyInputs, routes: ReadonlyArray<AclRoute>) => {
-  const principals = new Set([...mirror ?? [], ...own ?? []])
-  const closing = target.filter((acl) => isAllow(acl) && resemblesProtection(acl) && principals.has(acl.principal))
-  const names = new Set(closing.map(({ resourceName }) => resourceName))
+const listClosed = ({ closed, mayBeOpen, mirror, target }: CopyInputs, routes: ReadonlyArray<AclRoute>) => {
+  const closing = target.filter((acl) => isAllow(acl) && resemblesProtection(acl) && mirror.includes(acl.principal))
+  const names = new Set([...closed, ...closing.map(({ resourceName }) => resourceName)])
   return mayBeOpen ? routes.filter((route) => names.has(route.target)) : []
 }
 

@@ -68,8 +68,8 @@ export interface DenyInputs {
   readonly source: ReadonlyArray<Acl>
   /** The target's ACLs that this flow never deletes. */
   readonly permanent: ReadonlyArray<Acl>
-  /** The mirror's principals on the target. Null if only the brokers know them: any DENY may then apply to the mirror. */
-  readonly mirror: ReadonlyArray<string> | null
+  /** The mirror's principals on the target. The probe rules every other one out before its DENY is created. */
+  readonly mirror: ReadonlyArray<string>
   readonly mayCreate: (deny: Acl) => boolean
 }
 
@@ -89,12 +89,11 @@ export class DenyPlan {
   }
 
   #namesMirror({ principal }: Acl): boolean {
-    return principal === ANY_PRINCIPAL || this.#inputs.mirror?.includes(principal) === true
+    return principal === ANY_PRINCIPAL || this.#inputs.mirror.includes(principal)
   }
 
   #locksMirrorOut(deny: Acl): boolean {
-    if (!isOnTopics(deny)) return this.#namesMirror(deny)
-    return NEEDED.has(deny.operation) && (this.#inputs.mirror === null || this.#namesMirror(deny))
+    return this.#namesMirror(deny) && (!isOnTopics(deny) || NEEDED.has(deny.operation))
   }
 
   #isPossible(deny: Acl): boolean {
@@ -110,11 +109,9 @@ export class DenyPlan {
   /** Copies a DENY, as far as the mirror keeps its own access. */
   copy(deny: Acl): void {
     if (!this.#locksMirrorOut(deny)) return this.#add(deny)
-    const danger = this.#namesMirror(deny)
-      ? "would lock the mirror out"
-      : "may lock the mirror out (only the target's brokers know its principal)"
     const isNarrowed = deny.operation === ALL && isOnTopics(deny)
-    this.notes.add(`${describeAcl(deny)} ${danger}: it is ${isNarrowed ? "copied as DENY READ" : "not copied"}`)
+    const outcome = isNarrowed ? "copied as DENY READ" : "not copied"
+    this.notes.add(`${describeAcl(deny)} would lock the mirror out: it is ${outcome}`)
     if (isNarrowed) this.#add({ ...deny, operation: READ })
   }
 

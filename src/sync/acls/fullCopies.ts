@@ -36,7 +36,7 @@ export const makeExpander = ({ full, topics }: CopyInputs) => {
 
 /** The source's ACLs, without the mirror's own and without those whose originals are on the target. */
 export const listApplicationAcls = ({ copied, mirror, source }: CopyInputs, full: FullScope): ReadonlyArray<Acl> => {
-  const own = new Set([...full.sourceMirror, ...mirror ?? []])
+  const own = new Set([...full.sourceMirror, ...mirror])
   const inherited = full.inherited.difference(copied)
   return source.filter((acl) => !own.has(acl.principal) && !inherited.has(aclKey(acl)))
 }

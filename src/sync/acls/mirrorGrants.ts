@@ -1,12 +1,11 @@
 /** The ACLs that the file's flows get on a topic that one of them closes (openTarget.ts). Each gets only what it needs. Pure. */
-import { sourceSettings } from "../../config/clients.ts"
+import { findLogin, type MirrorLogin } from "../../config/clients.ts"
 import { isSameCluster } from "../../config/sameCluster.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
 import { controlTopicName } from "../../flow/control/controlLog.ts"
-import { principalOf } from "../../kafka/wire/security/principal.ts"
 import { type Naming, namingOf } from "../../topics/naming.ts"
 import { type Acl, ANY_PRINCIPAL, dedupeAcls, DESCRIBE, DESCRIBE_CONFIGS, makeTopicAllow, READ } from "./acl.ts"
-import { listClientPrincipals, listOwnLogins } from "./principals.ts"
+import { identifyMirror, type IdentityFacts, listLogins, listRoles } from "./identity.ts"
 
 const namings = new WeakMap<ResolvedFlow, Naming>()
 
@@ -21,30 +20,25 @@ const listOperationsOf = (config: ResolvedConfig, reader: ResolvedFlow, topic: s
 }
 
 /**
- * The ACLs of the principals other than `own`, which are the flow's. Null if a flow needs the topic whose principal is unknown.
+ * The ACLs of the principals other than the flow's own. Null if a flow needs the topic whose principal is unknown.
  * Another flow that writes to the topic adds its own ACL (protectionPlan.ts).
  */
-export const listOtherGrants = (
-  config: ResolvedConfig,
-  flow: ResolvedFlow,
-  own: ReadonlyArray<string>,
-  topic: string
-): ReadonlyArray<Acl> | null => {
-  const logins = listOwnLogins(config, flow) ?? []
+export const listOtherGrants = (facts: IdentityFacts, topic: string): ReadonlyArray<Acl> | null => {
+  const { config, flow, records } = facts
+  const own = listRoles(flow, "target").map((role) => findLogin(config, flow, role))
   // Brokers that have another name for this flow's login have one for the other logins too.
-  const areLoginsNames = logins.every((login) => own.includes(login))
-  const grant = (login: string | null, operations: ReadonlyArray<number>): ReadonlyArray<Acl> | null => {
-    if (operations.length === 0 || (login !== null && logins.includes(login))) return []
-    return login === null || !areLoginsNames ? null : operations.map((one) => makeTopicAllow(topic, login, one))
+  const areLoginsNames = own.every((login) => identifyMirror(records, "target", login).names.includes(login.name))
+  const grant = ({ name, presumed, stated }: MirrorLogin, operations: ReadonlyArray<number>) => {
+    if (operations.length === 0 || own.some((login) => login.name === name)) return []
+    const principal = areLoginsNames ? presumed : stated
+    return principal === null ? null : operations.map((one) => makeTopicAllow(topic, principal, one))
   }
   if (topic === controlTopicName(flow.name)) {
     // The other flows read it to learn whose a topic is. Any mirror must see it, or would take the flow for none.
-    const readers = listClientPrincipals(config, config.flows, flow.target).flatMap((login) =>
-      grant(login, [READ]) ?? []
-    )
+    const readers = listLogins(facts, "target").flatMap((login) => grant(login, [READ]) ?? [])
     return dedupeAcls([makeTopicAllow(topic, ANY_PRINCIPAL, DESCRIBE), ...readers])
   }
   const grants = config.flows.filter(({ source }) => isSameCluster(config, source, flow.target))
-    .map((reader) => grant(principalOf(sourceSettings(config, reader)), listOperationsOf(config, reader, topic)))
+    .map((reader) => grant(findLogin(config, reader, "reader"), listOperationsOf(config, reader, topic)))
   return grants.every((acls) => acls !== null) ? dedupeAcls(grants.flat()) : null
 }

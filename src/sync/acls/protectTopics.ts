@@ -2,7 +2,9 @@
  * Keeps a flow's topics from being open to everyone while the source protects their records. It applies the plan of
  * protectionPlan.ts: before a topic gets its first record, at the flow's start, and periodically.
  */
-import { Effect, Result } from "effect"
+import { Effect } from "effect"
+import { findLogin } from "../../config/clients.ts"
+import { isSameCluster } from "../../config/sameCluster.ts"
 import { aboutFlow, type Finding, makeFinding } from "../../flow/findings/finding.ts"
 import { planProtectionAcl } from "../../flow/state/acls.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
@@ -13,10 +15,9 @@ import { aclKey } from "./acl.ts"
 import type { AclStep } from "./aclPlan.ts"
 import { AclError, awaitAcls } from "./aclRequests.ts"
 import { applySteps, listChangedAcls } from "./applySteps.ts"
-import { confirmPrincipals } from "./confirmPrincipals.ts"
 import { describeSteps } from "./stepMessages.ts"
 import type { AclRoute } from "./topicCopies.ts"
-import { hasOtherLogins } from "./principals.ts"
+import { planWithProof, toTargetSite } from "./proveIdentity.ts"
 import { describeChanges, describeRemarks, explainExposure } from "./protectionMessages.ts"
 import type { ProtectionChange } from "./protectionPlan.ts"
 import { findObstacle, type ProtectedFlow, type Protection, readProtection } from "./protectionState.ts"
@@ -67,16 +68,17 @@ const applyChanges = Effect.fnUntraced(
   }
 )
 
-/** Reads the plan. If it gives the flow an ACL, the flow's principals are confirmed first, or else no change is possible. */
+/** Reads the plan, with the probe that it needs. If that fails, no change is possible. */
 const readWithPrincipals = Effect.fnUntraced(
   function*(connected: ProtectedFlow, topics: ReadonlyArray<MirroredTopic>, options?: { readonly isPartial: boolean }) {
-    const first = yield* readProtection(connected, topics, options)
-    const isGranting = (change: ProtectionChange) => change.steps !== null && ["close", "join"].includes(change.kind)
-    if (first === null || first.obstacle !== null || !first.changes.some(isGranting)) return first
-    const { source, target } = first.facts
-    const confirmed = yield* Effect.result(confirmPrincipals(connected, [...source?.acls ?? [], ...target]))
-    if (Result.isFailure(confirmed)) return { ...first, obstacle: confirmed.failure.message }
-    return confirmed.success ? yield* readProtection(connected, topics, options) : first
+    const makePlan = Effect.map(readProtection(connected, topics, options), (protection) => {
+      if (protection?.obstacle !== null) return { protection, records: new Map(), listed: [], steps: [] }
+      const { changes, facts: { records, source, target } } = protection
+      const clues = changes.some(({ steps }) => steps === null) ? [...source?.acls ?? [], ...target] : []
+      return { protection, records, listed: target, steps: changes.flatMap(({ steps }) => steps ?? []), clues }
+    })
+    const { protection, unproven } = yield* planWithProof(toTargetSite(connected), makePlan)
+    return protection && { ...protection, obstacle: protection.obstacle ?? unproven }
   }
 )
 
@@ -118,9 +120,12 @@ export const protectFoundTopics = Effect.fnUntraced(function*(
   log: Log
 ): Effect.fn.Return<ReadonlyArray<TopicProblem>, WireError> {
   const unused = topics.filter(({ isUnused }) => isUnused === true)
-  const hidden = hasOtherLogins(connected.config, connected.flow)
-    ? topics.flatMap(listTargetNames).filter((name) => !onTarget.has(name))
-    : []
+  const { config, flow } = connected
+  const nameWriter = (one: typeof flow): string => findLogin(config, one, "writer").name
+  const hasOtherLogins = config.flows.some((other) =>
+    isSameCluster(config, other.target, flow.target) && nameWriter(other) !== nameWriter(flow)
+  )
+  const hidden = hasOtherLogins ? topics.flatMap(listTargetNames).filter((name) => !onTarget.has(name)) : []
   if (unused.length + hidden.length === 0) return []
   const names = new Set([...unused.map(({ target }) => target), ...hidden])
   const open = yield* protectTargets(connected, yield* readWithPrincipals(connected, topics), names, log)

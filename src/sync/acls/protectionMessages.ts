@@ -5,18 +5,19 @@ import { toSteps } from "../../flow/findings/remedy.ts"
 import { listTopics } from "../../util/plural.ts"
 import { listFirst } from "../../util/text.ts"
 import { makeAclCommands } from "./aclCommands.ts"
-import { PROBE_PREFIX } from "./principalProbe.ts"
 import type { ProtectionChange, ProtectionFacts, ProtectionRemark } from "./protectionPlan.ts"
 import type { Protection } from "./protectionState.ts"
 
 /** Completes "TOPIC ...". */
-export const explainExposure = ({ facts: { flow }, isAssumed }: Protection, topic: string, why: string): string => {
+export const explainExposure = ({ facts, isAssumed }: Protection, topic: string, why: string): string => {
   const alsoGrant = isAssumed ? ", and DESCRIBE on the cluster" : ""
   const ifClosed = isAssumed
     ? "DESCRIBE on the cluster is enough"
     : "allow it ALL on the topic name *, which covers later topics too"
-  return `may be open to every principal, because "${flow.target}" may set allow.everyone.if.no.acl.found, and onceover cannot protect it: ${why}. ` +
-    `Allow the mirror's principal ALL on ${topic} there${alsoGrant}. If that config is not true, ${ifClosed}`
+  return `may be open to every principal, because "${facts.flow.target}" may set allow.everyone.if.no.acl.found, and onceover cannot protect it: ${why}. ` +
+    `${
+      facts.own === null ? "Or allow" : "Allow"
+    } the mirror's principal ALL on ${topic} there${alsoGrant}. If that config is not true, ${ifClosed}`
 }
 
 const describeUnlisted = ({ flow }: ProtectionFacts): string => `the mirror may not list the ACLs of "${flow.source}"`
@@ -53,12 +54,6 @@ export const describeChanges = (
     const verb = tense === "planned" ? "would be" : same.length === 1 ? "was" : "were"
     return [`${listTopics(same.map(({ topic }) => topic.name))} on "${facts.flow.target}" ${verb} ${effect}`]
   })
-
-export const describeProbe = ({ flow, own }: ProtectionFacts): string =>
-  `the flow would first confirm that "${flow.target}" knows it as ${
-    listFirst(own ?? [])
-  }, with temporary ACLs on the topic prefix ${PROBE_PREFIX}. ` +
-  "Otherwise it looks for its principal in the ACLs of both clusters"
 
 export const adviseOnUnlisted = (facts: ProtectionFacts, topics: ReadonlyArray<string>): Advice => ({
   message: `no application may read ${listTopics(topics)} on "${facts.flow.target}": ${describeUnlisted(facts)}, ` +

@@ -23,7 +23,7 @@ import {
   WILDCARD,
   WRITE
 } from "./acl.ts"
-import type { AclStep } from "./aclPlan.ts"
+import { type AclStep, omitEmptySteps } from "./aclPlan.ts"
 import { copiesAll, listCopiedAcls } from "./aclState.ts"
 import { AclIndex } from "./authorizer.ts"
 import { CopyReaders } from "./copyReaders.ts"
@@ -31,7 +31,8 @@ import { type AclDialect, isEnforceable } from "./dialect.ts"
 import { type GuardedTopic, listGuardedTopics, type TopicFacts } from "./guardedTopics.ts"
 import { listOtherGrants } from "./mirrorGrants.ts"
 import { type ClusterAccess, makeMirrorAcls, makeOpenFilter, resemblesProtection } from "./openTarget.ts"
-import { getPrincipalMapping, listClientPrincipals, listOwnLogins, mapPrincipals } from "./principals.ts"
+import { listMirrorPrincipals } from "./identity.ts"
+import { makePrincipalMapper, mapPrincipals } from "./principals.ts"
 import { listGrantedMirrors } from "./resources.ts"
 import { listBlocks } from "./writeBlocks.ts"
 
@@ -44,7 +45,7 @@ export interface ProtectionFacts extends TopicFacts {
   readonly isSourceProvenOpen: boolean
   readonly target: ReadonlyArray<Acl>
   readonly dialect: AclDialect
-  /** The flow's principals on the target. Null if only the brokers know them. */
+  /** The flow's principals on the target. Null if they are unknown. */
   readonly own: ReadonlyArray<string> | null
 }
 
@@ -81,9 +82,6 @@ export const makeProtectedFilter = (source: ClusterAccess | null): (topic: strin
   return (topic) => !isOpen(toLiteral(TOPIC_RESOURCE, topic))
 }
 
-const toSteps = (...steps: ReadonlyArray<AclStep>): ReadonlyArray<AclStep> =>
-  steps.filter(({ acls }) => acls.length > 0)
-
 const toKeys = (acls: ReadonlyArray<Acl>): ReadonlySet<string> => new Set(acls.map(aclKey))
 
 class Planner {
@@ -97,7 +95,7 @@ class Planner {
   readonly #copies: ReadonlySet<string>
   readonly #blocks: ReadonlySet<string>
   /** The principals of the file's other flows on the target. */
-  readonly #siblings: ReadonlySet<string | null>
+  readonly #siblings: ReadonlySet<string>
   /** The principals that have ALL on the flow's control topic, and are not its own. */
   readonly #overgranted: ReadonlySet<string>
 
@@ -106,16 +104,13 @@ class Planner {
     this.#facts = facts
     this.#target = new AclIndex(target)
     this.#isProtected = makeProtectedFilter(source)
-    const mirrors = listGrantedMirrors(config, source?.acls ?? [])
-      .union(new Set(listClientPrincipals(config, [flow], flow.source)))
+    const mirrors = listGrantedMirrors(config, source?.acls ?? []).union(new Set(listMirrorPrincipals(facts, "source")))
     const ofApplications = source?.acls.filter((acl) => acl.isInert !== true && !mirrors.has(acl.principal))
-    this.#readers = ofApplications ? new CopyReaders(mapPrincipals(getPrincipalMapping(flow), ofApplications)) : null
+    this.#readers = ofApplications ? new CopyReaders(mapPrincipals(makePrincipalMapper(facts), ofApplications)) : null
     this.#recorded = readStoredAcls(records).listProtections()
     this.#copies = toKeys(listCopiedAcls(records))
     this.#blocks = toKeys(listBlocks(records, "target"))
-    this.#siblings = new Set(listClientPrincipals(config, config.flows, flow.target)).difference(
-      new Set([...own ?? [], ...listOwnLogins(config, flow) ?? []])
-    )
+    this.#siblings = new Set(listMirrorPrincipals(facts, "target")).difference(new Set(own))
     this.#overgranted = new Set(
       this.#listClosingBy(this.#siblings, controlTopicName(flow.name)).map((acl) => acl.principal)
     )
@@ -133,8 +128,10 @@ class Planner {
     return [this.#recorded, this.#copies, this.#blocks].some((keys) => keys.has(aclKey(acl)))
   }
 
+  /** The record counts for whichever login the flow had then. Releases up to 0.12.0 kept none. */
   #isClosedByFlow({ name, state }: GuardedTopic): boolean {
-    return state !== "foreign" && this.#listClosingBy(new Set(this.#facts.own), name).length > 0
+    const isRecorded = this.#list(name).some((acl) => this.#recorded.get(aclKey(acl)) === "mirror")
+    return state !== "foreign" && (isRecorded || this.#listClosingBy(new Set(this.#facts.own), name).length > 0)
   }
 
   /** The readers that the topic lacks, and the recorded ones that the source no longer allows. */
@@ -158,21 +155,21 @@ class Planner {
   }
 
   #planGrants(topic: GuardedTopic, closes: boolean): ProtectionChange["steps"] {
-    const { config, flow, own } = this.#facts
-    const others = own && listOtherGrants(config, flow, own, topic.name)
-    if (own === null || others === null) return null
+    const { own } = this.#facts
+    const others = listOtherGrants(this.#facts, topic.name)
+    if (closes && (own === null || others === null)) return null
     const { missing, revoked } = this.#compareReaders(topic)
-    const lacking = omitAcls(others, this.#list(topic.name))
-    return toSteps(
+    const lacking = omitAcls(others ?? [], this.#list(topic.name))
+    return omitEmptySteps([
       {
         action: "create",
         role: "mirror",
-        acls: closes ? makeMirrorAcls(own, [toLiteral(TOPIC_RESOURCE, topic.name)]) : []
+        acls: closes ? makeMirrorAcls(own ?? [], [toLiteral(TOPIC_RESOURCE, topic.name)]) : []
       },
       { action: "create", role: "mirror", acls: lacking },
-      { action: "create", role: "reader", acls: omitAcls(missing, others) },
+      { action: "create", role: "reader", acls: omitAcls(missing, others ?? []) },
       { action: "delete", role: "reader", acls: revoked }
-    )
+    ])
   }
 
   /** The ACL sync closes a copy that is in use itself, so that its readers' ACLs follow at once (aclPlan.ts). */
@@ -189,7 +186,8 @@ class Planner {
       !this.#target.listApplying({ ...pattern, principal, host: WILDCARD, operation: WRITE }).some(isAllow)
     )
     if (lacking.length === 0) return null
-    const isClosedByMirrors = this.#listClosingBy(this.#siblings, topic.name).length > 0 ||
+    const isClosedByMirrors = this.#isClosedByFlow(topic) ||
+      this.#listClosingBy(this.#siblings, topic.name).length > 0 ||
       this.#list(topic.name).every((acl) => isOneName(acl) && this.#isOwnAcl(acl))
     const step: AclStep = { action: "create", role: "mirror", acls: makeMirrorAcls(lacking, [pattern]) }
     return isClosedByMirrors ? { kind: "join", topic, steps: [step] } : null
@@ -213,12 +211,12 @@ class Planner {
       return null
     }
     const { mirror = [], reader = [] } = Object.groupBy(recorded, (acl) => this.#recorded.get(aclKey(acl)) ?? "mirror")
-    const steps = toSteps(
+    const steps = omitEmptySteps([
       { action: "delete", role: "copy", acls: copies },
       { action: "delete", role: "block", acls: omitAcls(select(this.#blocks), copies) },
       { action: "delete", role: "reader", acls: reader },
       { action: "delete", role: "mirror", acls: mirror }
-    )
+    ])
     return { kind: "reopen", topic, steps }
   }
 
@@ -227,10 +225,11 @@ class Planner {
     return steps.length === 0 ? null : { kind: "update", topic, steps }
   }
 
-  planChange(topic: GuardedTopic): ProtectionChange | null {
-    if (this.#list(topic.name).length === 0) return this.#planClosing(topic)
-    if (this.#facts.isPartial) return this.#planJoining(topic)
-    return this.#planReopening(topic) ?? this.#planUpdate(topic) ?? this.#planJoining(topic)
+  planChanges(topic: GuardedTopic): ReadonlyArray<ProtectionChange | null> {
+    if (this.#list(topic.name).length === 0) return [this.#planClosing(topic)]
+    if (this.#facts.isPartial) return [this.#planJoining(topic)]
+    const reopening = this.#planReopening(topic)
+    return reopening === null ? [this.#planJoining(topic), this.#planUpdate(topic)] : [reopening]
   }
 
   /** About a topic that is not opened again. */
@@ -263,7 +262,7 @@ class Planner {
 export const planProtection = (facts: ProtectionFacts): ProtectionPlan => {
   const planner = new Planner(facts)
   const topics = listGuardedTopics(facts)
-  const changes = topics.flatMap((topic) => planner.planChange(topic) ?? [])
+  const changes = topics.flatMap((topic) => planner.planChanges(topic)).filter((change) => change !== null)
   const changed = new Set(changes.filter(({ kind }) => kind !== "update").map(({ topic }) => topic))
   const unchanged = topics.filter((topic) => !changed.has(topic))
   return {

@@ -19,7 +19,7 @@ import { readDialect } from "./dialect.ts"
 import { listRoutes } from "./guardedTopics.ts"
 import { proveSourceOpen } from "./openSource.ts"
 import { resemblesProtection } from "./openTarget.ts"
-import { listOwnPrincipals } from "./principals.ts"
+import { listOwnPrincipals } from "./identity.ts"
 import {
   makeProtectedFilter,
   planProtection,
@@ -76,8 +76,12 @@ const readObstacle = Effect.fnUntraced(function*({ clusters: { targetAdmin }, fl
 })
 
 /** Why a change cannot even be tried, or null. */
-export const findObstacle = ({ obstacle }: Protection, { steps }: ProtectionChange): string | null =>
-  steps === null ? "only the brokers know the mirror's principal" : obstacle
+export const findObstacle = ({ facts, obstacle }: Protection, { steps }: ProtectionChange): string | null => {
+  if (steps !== null) return obstacle
+  return facts.own === null
+    ? `the mirror's principal is unknown. Set acls.principal of the cluster "${facts.flow.target}" to the name that its brokers have for the mirror`
+    : "the principal of another flow that reads it is unknown"
+}
 
 /** Null if no topic can be exposed or closed. */
 export const readProtection = Effect.fnUntraced(function*(
@@ -111,7 +115,7 @@ export const readProtection = Effect.fnUntraced(function*(
     isSourceProvenOpen: !isPartial && (yield* proveSourceOpen(clusters.source, source, records, routes)),
     target: isAssumed ? [] : listed,
     dialect: yield* readDialect(clusters.targetAdmin),
-    own: listOwnPrincipals(config, flow, records),
+    own: listOwnPrincipals({ config, flow, records }),
     existing: yield* readTopicIds(clusters.target, names),
     others: null
   }

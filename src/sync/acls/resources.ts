@@ -25,7 +25,7 @@ import {
   TRANSACTIONAL_ID_RESOURCE,
   WRITE
 } from "./acl.ts"
-import { coversPattern } from "./authorizer.ts"
+import { coversOperation, coversPattern } from "./authorizer.ts"
 
 const toPrefix = (resourceType: number, resourceName: string): ResourcePattern => ({
   resourceType,
@@ -35,9 +35,11 @@ const toPrefix = (resourceType: number, resourceName: string): ResourcePattern =
 
 export const TRANSACTIONAL_ID_PREFIX = "onceover."
 
+const INTERNAL_TOPICS = toPrefix(TOPIC_RESOURCE, "__onceover_")
+
 /** onceover's own topics, groups and transactional ids, whether they exist yet or not. */
 export const listInternalResources = ({ flows }: ResolvedConfig): ReadonlyArray<ResourcePattern> => [
-  toPrefix(TOPIC_RESOURCE, "__onceover_"),
+  INTERNAL_TOPICS,
   toPrefix(GROUP_RESOURCE, "__onceover_"),
   toPrefix(GROUP_RESOURCE, "onceover-"),
   toPrefix(TRANSACTIONAL_ID_RESOURCE, TRANSACTIONAL_ID_PREFIX),
@@ -52,6 +54,11 @@ export const listGrantedMirrors = (config: ResolvedConfig, acls: ReadonlyArray<A
     internal.some((own) => coversPattern(own, acl))
   return new Set(acls.filter(isMirrorGrant).map(({ principal }) => principal))
 }
+
+/** The only principals besides the file's that get no DENY: an ACL lets them write to onceover's own topics, and to no others. */
+export const listWritingMirrors = (acls: ReadonlyArray<Acl>): ReadonlyArray<string> =>
+  acls.filter((acl) => isAllow(acl) && coversOperation(acl, WRITE) && coversPattern(INTERNAL_TOPICS, acl))
+    .map(({ principal }) => principal).filter((principal) => principal !== ANY_PRINCIPAL)
 
 /** Null before Kafka 3.0. A broker lists an id until transactional.id.expiration.ms after its last use. */
 export const listTransactionalIds = (cluster: Cluster) =>

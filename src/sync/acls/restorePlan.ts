@@ -34,7 +34,7 @@ export const listDeletedCopies = (
 export interface RestoreInputs {
   readonly records: ControlRecords
   readonly target: ClusterAccess
-  /** The flow's principals on the target. Null if only the brokers know them. */
+  /** The flow's principals on the target. Null if they are unknown. */
   readonly mirror: ReadonlyArray<string> | null
   readonly deleted: ReadonlyArray<Acl>
   /** The topics whose primary is the target already. An administrator may have revoked their applications' access there. */

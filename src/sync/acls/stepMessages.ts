@@ -2,6 +2,7 @@
 import type { Change } from "../../kafka/admin/changes.ts"
 import { type Acl, describeAcl } from "./acl.ts"
 import type { AclStep } from "./aclPlan.ts"
+import { PROBE_PREFIX } from "./principalProbe.ts"
 
 /** "planned" is for `check`, and the others are for the log. */
 type Tense = "planned" | "dry run" | "made"
@@ -40,6 +41,9 @@ const describeStepAcl = (tense: Tense, { action, role }: AclStep, acl: Acl): str
 
 export const describeSteps = (tense: Tense, steps: ReadonlyArray<AclStep>): ReadonlyArray<string> =>
   steps.flatMap((step) => step.acls.map((acl) => describeStepAcl(tense, step, acl)))
+
+export const PROBE_NOTE =
+  `the flow would first probe its principal with temporary ACLs on the topic prefix ${PROBE_PREFIX}, and adapt its ACLs to the answer`
 
 /** For `check`. */
 export const toChanges = (cluster: string, steps: ReadonlyArray<AclStep>): ReadonlyArray<Change> =>

@@ -22,7 +22,8 @@ import {
 import { type AclContext, copiesAll, listCopiedAcls, type SourceAcls, type TargetAcls } from "./aclState.ts"
 import { AclIndex } from "./authorizer.ts"
 import { expandToNames } from "./fullCopies.ts"
-import { getPrincipalMapping, listMirrorPrincipals, mapPrincipals } from "./principals.ts"
+import { listMirrorPrincipals } from "./identity.ts"
+import { makePrincipalMapper, mapPrincipals } from "./principals.ts"
 import { listTransactionalIds } from "./resources.ts"
 import { failIfUnavailable, readOtherFlows } from "../../topics/otherFlows.ts"
 import { LAST_REFRESH, makePermission } from "../../topics/permission.ts"
@@ -102,10 +103,14 @@ export const readTargetActivity = Effect.fnUntraced(function*(
   target: TargetAcls
 ) {
   if (source === null || !copiesAll(flow)) return NO_ACTIVITY
-  const mirror = listMirrorPrincipals(config, flow, "source") ?? []
+  const facts = { config, flow, records: yield* controlLog.read, opposite: source.opposite }
+  const mirror = listMirrorPrincipals(facts, "source")
   const applications = source.acls.filter(({ principal }) => !mirror.includes(principal))
-  const originals = mapPrincipals(getPrincipalMapping(flow), applications)
-  const risky = listRiskyAcls(originals, listCopiedAcls(yield* controlLog.read), target)
+  const risky = listRiskyAcls(
+    mapPrincipals(makePrincipalMapper(facts), applications),
+    listCopiedAcls(facts.records),
+    target
+  )
   if (risky.length === 0) return NO_ACTIVITY
   const groups = yield* readGroups(targetAdmin, new AclIndex(risky))
   const clients = [...groups, ...yield* readTransactionalIds(targetAdmin)]

@@ -71,13 +71,13 @@ export class TargetRules {
     this.#primary = (inputs.full?.primaryTopics ?? []).map((name) => toLiteral(TOPIC_RESOURCE, name))
     this.#foreign = new Set(inputs.full?.primaryTopics).difference(this.#earlier)
     this.#moved = this.#indexUsers(inputs.handedOver, isAllow)
-    const isApplication = (acl: Acl): boolean => allowsRecords(acl) && !inputs.mirror?.includes(acl.principal)
+    const isApplication = (acl: Acl): boolean => allowsRecords(acl) && !inputs.mirror.includes(acl.principal)
     this.#resident = this.#indexUsers(inputs.full?.primaryTopics ?? [], isApplication)
     this.#promotedUsers = this.#indexUsers(inputs.full?.promotedTopics ?? [], isApplication)
     this.#handedOverUsers = this.#indexUsers(inputs.handedOver, isApplication)
     this.#movedReaders = indexMovedReaders(inputs, this.#index)
     this.#mirrorGrants = inputs.target.filter((acl) =>
-      isAllow(acl) && inputs.mirror?.includes(acl.principal) === true && !resemblesProtection(acl)
+      isAllow(acl) && inputs.mirror.includes(acl.principal) && !resemblesProtection(acl)
     )
   }
 

@@ -2,13 +2,15 @@
  * A write block is a literal DENY WRITE that keeps one principal from writing to one topic of the standby. Only its control
  * record distinguishes it from a DENY of the user's. Pure.
  */
-import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
+import { sourceSettings, targetSettings } from "../../config/clients.ts"
+import type { ResolvedFlow } from "../../config/types.ts"
 import type { ControlRecord, ControlRecords } from "../../flow/control/recordKind.ts"
+import { usesIam } from "../../kafka/wire/security/principal.ts"
 import { loopsBack } from "../../topics/topology.ts"
 import { type Acl, aclKey, ANY_PRINCIPAL, DENY, isAllow, toLiteral, TOPIC_RESOURCE, WILDCARD, WRITE } from "./acl.ts"
 import { AclIndex, coversOperation } from "./authorizer.ts"
-import { listPossibleMirrors } from "./possibleMirrors.ts"
-import { type FlowSide, listKnownMirrors } from "./principals.ts"
+import { type FlowSide, type IdentityFacts, listMirrorPrincipals } from "./identity.ts"
+import { listWritingMirrors } from "./resources.ts"
 import type { AclRoute } from "./topicCopies.ts"
 import { planWriteBlock, readStoredAcls } from "../../flow/state/acls.ts"
 
@@ -42,13 +44,12 @@ export interface BlockPlan {
   /** Every block that the topics need, whether it exists or not. */
   readonly blocks: ReadonlyArray<Acl>
   readonly unblockable: ReadonlyArray<UnblockableTopic>
+  /** The writers that get no block, because the ACLs show that they are mirrors. */
+  readonly spared: ReadonlySet<string>
 }
 
-export interface BlockInputs {
-  readonly config: ResolvedConfig
-  readonly flow: ResolvedFlow
+export interface BlockInputs extends IdentityFacts {
   readonly side: FlowSide
-  readonly records: ControlRecords
   /** That cluster's ACLs, without its blocks. */
   readonly acls: ReadonlyArray<Acl>
   readonly topics: ReadonlyArray<AclRoute>
@@ -56,20 +57,21 @@ export interface BlockInputs {
   readonly mayBeOpen?: boolean
 }
 
-export const planBlocks = (
-  { acls, config, flow, mayBeOpen = false, records, side, topics }: BlockInputs
-): BlockPlan => {
-  const known = listKnownMirrors(config, flow, side, records)
-  const mirror = known && listPossibleMirrors({ config, flow }, side, acls, known)
+export const planBlocks = (inputs: BlockInputs): BlockPlan => {
+  const { acls, config, flow, mayBeOpen = false, side, topics } = inputs
+  const mirror = new Set(listMirrorPrincipals(inputs, side))
+  const otherMirrors = new Set(listWritingMirrors(acls)).difference(mirror)
+  const hasIam = usesIam((side === "source" ? sourceSettings : targetSettings)(config, flow))
   const index = new AclIndex(acls)
   const findObstacle = (route: AclRoute, writers: ReadonlySet<string>, hasAcls: boolean): string | null => {
-    if (mirror === null) return "only the brokers know the mirror's principal, so a DENY could stop the mirror"
+    if (hasIam) return "ACLs do not apply to IAM logins"
     if (writers.has(ANY_PRINCIPAL)) return `WRITE is granted to ${ANY_PRINCIPAL}, so a DENY would stop the mirror`
     if (loopsBack(config, flow, route.source)) return "the file mirrors in both directions"
     return mayBeOpen && !hasAcls ? "no ACL matches, and the brokers set allow.everyone.if.no.acl.found" : null
   }
   const blocks: Array<Acl> = []
   const unblockable: Array<UnblockableTopic> = []
+  const spared = new Set<string>()
   for (const route of topics) {
     const matching = index.listCovering(toLiteral(TOPIC_RESOURCE, route[side]))
     const writers = new Set(
@@ -77,10 +79,11 @@ export const planBlocks = (
     )
     // An identical DENY is the user's. It gets no record, so it is never removed.
     const denied = matching.filter((acl) => acl.resourceName === route[side] && resemblesBlock(acl))
-    const exempt = new Set([...mirror ?? [], ...denied.map((acl) => acl.principal)])
+    const exempt = new Set([...mirror, ...otherMirrors, ...denied.map((acl) => acl.principal)])
     const reason = findObstacle(route, writers, matching.length > 0)
     if (reason !== null) unblockable.push({ topic: route.source, reason })
     else for (const principal of writers.difference(exempt)) blocks.push(makeBlock(route[side], principal))
+    for (const principal of writers.intersection(otherMirrors)) spared.add(principal)
   }
-  return { blocks, unblockable }
+  return { blocks, unblockable, spared }
 }

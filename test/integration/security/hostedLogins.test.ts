@@ -1,10 +1,11 @@
 /**
  * Both clusters know the login "key-mirror" as User:sa-mirror, as Confluent Cloud knows an API key. West is open by default, and also
- * takes the tokens of MSK's IAM, to which no ACL applies.
+ * takes the tokens of MSK's IAM, to which no ACL applies. They list User:sa-till as User:1001, and "root" is a super user.
  */
-import { appendFileSync, rmSync, writeFileSync } from "node:fs"
+import { appendFileSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { afterAll, assert, beforeAll, expect, it } from "vitest"
+import { parse, stringify } from "yaml"
 import { authorizer } from "../../kit/acls.ts"
 import { createTopics } from "../../kit/admin.ts"
 import { runCli } from "../../kit/cli.ts"
@@ -30,6 +31,7 @@ const startHosted = (name: string, classPath: ReadonlyArray<string>) =>
     listeners: [{ name: "SASL", protocol: "SASL_PLAINTEXT" }, { name: "IAM", protocol: "SASL_PLAINTEXT" }],
     properties: {
       ...authorizer,
+      "super.users": "User:ANONYMOUS;User:root",
       "authorizer.class.name": "HostedLogins$Authorizer",
       "principal.builder.class": "HostedLogins$Principals",
       "allow.everyone.if.no.acl.found": "true",
@@ -45,7 +47,7 @@ beforeAll(async () => {
   const classPath = await Promise.all(["HostedLogins", "MskIamValidator"].map(compilePlugin))
   ;[east, west] = await Promise.all([startHosted("east", classPath), startHosted("west", classPath)])
   folder = makeWorkFolder("hosted")
-  const users = ["key-mirror", "shop", "outsider"]
+  const users = ["key-mirror", "key2-mirror", "key-till", "root", "connect", "shop", "outsider"]
   await runKafkaTools(folder, [east, west].flatMap((cluster) => users.map((user) => configureUser(cluster, user))))
   for (const cluster of [east, west]) {
     await untilApplied(cluster)
@@ -61,6 +63,9 @@ afterAll(async () => {
 const grant = (cluster: KafkaCluster, ...acls: ReadonlyArray<string>) =>
   asSuperUser(cluster, (admin) => setAcls(admin, "CreateAcls", acls.map((acl) => parseAcl(`ALLOW ${acl}`))))
 
+const revoke = (cluster: KafkaCluster, acl: string) =>
+  asSuperUser(cluster, (admin) => setAcls(admin, "DeleteAcls", [parseAcl(`ALLOW ${acl}`)]))
+
 const fill = async (topic: string): Promise<void> => {
   await createTopics(east, [{ topic }])
   await grant(east, `sa-mirror ALL topic ${topic}`, `shop ALL topic ${topic}`)
@@ -68,9 +73,9 @@ const fill = async (topic: string): Promise<void> => {
 }
 
 /** The file of `init` for one topic. Its aliases make the flow's name unique. */
-const writeFile = async (topic: string): Promise<string> => {
+const writeFile = async (topic: string, user = "key-mirror"): Promise<string> => {
   const [file, properties] = [join(folder, `${topic}.yaml`), join(folder, "mirror.properties")]
-  writeFileSync(properties, toProperties("key-mirror"))
+  writeFileSync(properties, toProperties(user))
   const options = [["source", east], ["target", west]].flatMap(([side, cluster]) => [
     `--${side}=${cluster.listeners["SASL"]}`,
     `--${side}-alias=${side}-${topic}`,
@@ -79,6 +84,11 @@ const writeFile = async (topic: string): Promise<string> => {
   await onceover(0, "init", "--for", "migration", "--topic", topic, "--out", file, ...options)
   appendFileSync(file, "http: { listen: false }\n")
   return file
+}
+
+const catchUp = async (file: string): Promise<void> => {
+  await onceover(0, "run", file, "--until-caught-up")
+  await untilApplied(west)
 }
 
 const mirrorTwice = async (file: string, topic: string): Promise<void> => {
@@ -136,9 +146,58 @@ it("a flow with an API key closes its copy on an open target, and keeps its own 
   await mirrorTwice(await writeFile("orders"), "orders")
 })
 
+it("a flow whose API key is rotated still revokes and admits the readers of its closed copy", async () => {
+  await fill("stock")
+  const file = join(folder, "rotated.yaml")
+  const catchUpAs = (user: string) => {
+    const clusters = { east: login(east, user), west: login(west, user) }
+    const flows = [{ name: "rotated", source: "east", target: "west", topics: ["stock"], "failover.enabled": false }]
+    writeFileSync(file, JSON.stringify({ clusters, http: { listen: false }, flows }))
+    return catchUp(file)
+  }
+  await catchUpAs("key-mirror")
+  assert.deepStrictEqual(await consume(west, "shop", "before", "east.stock"), ["first"])
+  await produce(east, "shop", "stock", "second")
+  await revoke(east, "shop ALL topic stock")
+  await grant(east, "outsider READ topic stock")
+  await catchUpAs("key2-mirror")
+  await expect(consume(west, "shop", "after", "east.stock")).rejects.toThrow(DENIED)
+  assert.deepStrictEqual(await consume(west, "outsider", "after", "east.stock"), ["first", "second"])
+})
+
+it("an application that the target lists under a number loses what the source revokes, and can write after promote", async () => {
+  await createTopics(east, [{ topic: "sales" }])
+  await grant(east, "sa-mirror ALL topic sales", "shop WRITE topic sales", "shop READ topic sales")
+  await produce(east, "shop", "sales", "first")
+  const file = await writeFile("sales")
+  const written = parse(readFileSync(file, "utf8"))
+  written.flows[0]["acls.principal.mapping"] = { "User:shop": "User:sa-till" }
+  writeFileSync(file, stringify(written))
+  await catchUp(file)
+  assert.deepStrictEqual(await consume(west, "key-till", "till-before", "sales"), ["first"])
+  await expect(produce(west, "key-till", "sales", "early")).rejects.toThrow(DENIED)
+  await revoke(east, "shop READ topic sales")
+  await catchUp(file)
+  await expect(consume(west, "key-till", "till-after", "sales")).rejects.toThrow(DENIED)
+  await onceover(0, "promote", file)
+  await produce(west, "key-till", "sales", "moved")
+})
+
 it("a flow with an API key blocks the applications' writes, and not its own", async () => {
   await fill("payments")
   await grant(west, "sa-mirror ALL topic *", "sa-mirror ALL group onceover*", "sa-mirror ALL cluster kafka-cluster")
   await grant(west, "shop IDEMPOTENT_WRITE cluster kafka-cluster")
   await mirrorTwice(await writeFile("payments"), "payments")
+})
+
+it("a flow that is a super user blocks an application that may do anything, on the standby and after promote", async () => {
+  await createTopics(east, [{ topic: "events" }])
+  for (const cluster of [east, west]) await grant(cluster, "connect ALL topic *", "connect ALL cluster kafka-cluster")
+  await produce(east, "connect", "events", "first")
+  const file = await writeFile("events", "root")
+  await catchUp(file)
+  await expect(produce(west, "connect", "events", "early")).rejects.toThrow(DENIED)
+  await onceover(0, "promote", file)
+  await expect(produce(east, "connect", "events", "late")).rejects.toThrow(DENIED)
+  await produce(west, "connect", "events", "moved")
 })

@@ -83,6 +83,11 @@ export class EmbeddedAcls {
   isDefaultSet = false
   /** The error code of DescribeAcls. */
   listingError = 0
+  /**
+   * By principal, a second name, as a service account of Confluent Cloud has a number. Requests may use either. A listing has the second,
+   * unless its filter is the first or UserV2:*.
+   */
+  readonly listedNames = new Map<string, string>()
   /** The error code for creating or deleting this ACL. Unless it is 0, nothing changes. */
   reject: (acl: Acl) => number = () => 0
 
@@ -120,7 +125,18 @@ export class EmbeddedAcls {
     return this.index().allows(parseAcl(`ALLOW ${request}`), this.isOpenByDefault)
   }
 
-  change(action: "add" | "remove", acl: Acl) {
+  #toStoredName(name: string): string {
+    return this.listedNames.entries().find(([, listed]) => listed === name)?.[0] ?? name
+  }
+
+  describe(filter: string | null): ReadonlyArray<Acl> {
+    if (filter === "UserV2:*") return this.listedNames.size === 0 ? [] : this.list()
+    return this.list().filter(({ principal }) => filter === null || principal === this.#toStoredName(filter))
+      .map((acl) => ({ ...acl, principal: filter ?? this.listedNames.get(acl.principal) ?? acl.principal }))
+  }
+
+  change(action: "add" | "remove", requested: Acl) {
+    const acl = { ...requested, principal: this.#toStoredName(requested.principal) }
     const errorCode = this.reject(acl)
     if (errorCode === 0 && action === "add") this.stored.set(aclKey(acl), acl)
     if (errorCode === 0 && action === "remove") this.stored.delete(aclKey(acl))
@@ -128,7 +144,7 @@ export class EmbeddedAcls {
   }
 }
 
-/** Call it before a client connects. Listings ignore their filters, and deletions must name an ACL exactly. */
+/** Call it before a client connects. Listings filter only by principal, and deletions must name an ACL exactly. */
 export const installAcls = ({ driver: { engine }, state }: Embedded): EmbeddedAcls => {
   const acls = new EmbeddedAcls(state)
   const handlers = [
@@ -140,10 +156,12 @@ export const installAcls = ({ driver: { engine }, state }: Embedded): EmbeddedAc
       }
       return { results: [{ ...OK, ...resource, configs: [ALLOW_EVERYONE] }] }
     }),
-    handler(describeAcls, () => ({
+    handler(describeAcls, ({ request }) => ({
       ...OK,
       errorCode: acls.listingError,
-      resources: acls.listingError === 0 ? acls.list().map((acl) => ({ ...acl, acls: [acl] })) : []
+      resources: acls.listingError === 0
+        ? acls.describe(request.principalFilter).map((acl) => ({ ...acl, acls: [acl] }))
+        : []
     })),
     handler(createAcls, ({ request }) => ({
       results: request.creations.map(({ resourcePatternType, ...acl }) =>

@@ -86,6 +86,8 @@ export interface ServiceProfile {
     readonly isReadOnly?: boolean
     /** The service's own policies allow the mirror's login everything, whatever the ACLs are. */
     readonly exemptsLogin?: boolean
+    /** By principal, the other name that a listing has for it. */
+    readonly listedNames?: ReadonlyMap<string, string>
   }
 }
 

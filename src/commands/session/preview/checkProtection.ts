@@ -6,7 +6,6 @@ import { toNotes } from "../../../kafka/admin/changes.ts"
 import {
   adviseOnUnlisted,
   describeChanges,
-  describeProbe,
   describeRemarks,
   explainExposure
 } from "../../../sync/acls/protectionMessages.ts"
@@ -17,7 +16,7 @@ import {
   type Protection,
   readProtection
 } from "../../../sync/acls/protectionState.ts"
-import { toChanges } from "../../../sync/acls/stepMessages.ts"
+import { PROBE_NOTE, toChanges } from "../../../sync/acls/stepMessages.ts"
 import type { MirroredTopic } from "../../../topics/selectTopics.ts"
 
 const reportUnclosed = (protection: Protection, change: ProtectionChange): ReadonlyArray<Finding> => {
@@ -51,14 +50,14 @@ const listFindings = (protection: Protection, possible: ReadonlyArray<Protection
 const listChanges = (protection: Protection, possible: ReadonlyArray<ProtectionChange>) => {
   const { facts } = protection
   const cluster = facts.flow.target
+  // The preview of the ACL sync has the ACLs that close its topics, and then announces the probe too.
+  const own = possible.filter(({ kind, topic }) => kind !== "close" || !topic.isSynced || facts.source === null)
   const notes = [
     ...describeChanges(facts, possible, "planned"),
-    ...possible.some(({ kind }) => kind === "close") ? [describeProbe(facts)] : [],
+    ...own.length === possible.length && own.some(({ kind }) => kind === "close") ? [PROBE_NOTE] : [],
     ...describeRemarks(protection, ["stays closed"]).map(describeFinding)
   ]
-  // The preview of the ACL sync has the ACLs that close its topics.
-  const steps = possible.filter(({ kind, topic }) => kind !== "close" || !topic.isSynced || facts.source === null)
-    .flatMap((change) => change.steps ?? [])
+  const steps = own.flatMap((change) => change.steps ?? [])
   return [...toNotes(cluster, notes), ...toChanges(cluster, steps)]
 }
 

@@ -5,7 +5,8 @@ import { awaitAcls, fetchAcls } from "../../../sync/acls/aclRequests.ts"
 import { copiesAll, listCopiedAcls } from "../../../sync/acls/aclState.ts"
 import { applySteps, listChangedAcls } from "../../../sync/acls/applySteps.ts"
 import { makeOpenFilter } from "../../../sync/acls/openTarget.ts"
-import { listOwnPrincipals } from "../../../sync/acls/principals.ts"
+import { listOwnPrincipals } from "../../../sync/acls/identity.ts"
+import { planWithProof } from "../../../sync/acls/proveIdentity.ts"
 import { mayBeOpenByDefault } from "../../../sync/acls/resources.ts"
 import { listDeletedCopies, planRestore } from "../../../sync/acls/restorePlan.ts"
 import { findRepeatedDeletion, reportRestored, reportUnrestored } from "../../../checks/failover/copyFindings.ts"
@@ -22,7 +23,7 @@ const TIMEOUT_MS = 15_000
 
 const restore = Effect.fnUntraced(
   function*(context: SendContext, { inventory, pending, promoted }: TopicSnapshot, dryRun: boolean) {
-    const { config, flow, reader: { targetAdmin: cluster }, sender } = context
+    const { config, flow, reader: { target: client, targetAdmin: cluster }, sender } = context
     const acls = listCopiedAcls(sender.records).length === 0 ? null : yield* fetchAcls(cluster)
     if (acls === null) return []
     // After the listing, so that a copy that the service has revoked meanwhile is not taken for a lost one.
@@ -32,17 +33,24 @@ const restore = Effect.fnUntraced(
     const target = { acls, mayBeOpen: yield* mayBeOpenByDefault(cluster, acls) }
     // The default mode keeps a copy's record when the source revokes the original.
     const mayRestore = copiesAll(flow) && pending.length > 0 && !dryRun && !flow.control.aclsDryRun
-    const mirror = listOwnPrincipals(config, flow, records)
-    const steps = mayRestore
-      ? planRestore({ records, target, mirror, deleted, promoted: inventory.topics.filter(isPromoted) })
-      : []
+    const makePlan = Effect.map(sender.read, (latest) => {
+      const mirror = listOwnPrincipals({ config, flow, records: latest })
+      const lost = listDeletedCopies(latest, acls, [...pending, ...promoted])
+      const inputs = { records: latest, target, mirror, deleted: lost, promoted: inventory.topics.filter(isPromoted) }
+      return { records: latest, listed: acls, lost, steps: planRestore(inputs) }
+    })
+    const site = { config, flow, cluster, client, side: "target", controlLog: toAclLog(sender) } as const
+    const { lost, steps, unproven } = mayRestore
+      ? yield* planWithProof(site, makePlan)
+      : { lost: deleted, steps: [], unproven: null }
     // The copies have their records. One that the target rejects keeps its record, so that the next run names it too.
-    const controlLog = { ...toAclLog(sender), write: () => Effect.void }
-    const changed = listChangedAcls((yield* applySteps({ cluster, side: "target", controlLog }, steps)).done)
+    const controlLog = { ...site.controlLog, write: () => Effect.void }
+    const { done } = yield* applySteps({ ...site, controlLog, isUnproven: unproven !== null }, steps)
+    const changed = listChangedAcls(done)
     yield* awaitAcls(cluster, changed)
     return [
       ...mayBeOwnDeletion(records) ? [] : reportRestored(flow, changed.created),
-      ...reportUnrestored({ config, flow, records }, omitAcls(deleted, changed.created), makeOpenFilter(target))
+      ...reportUnrestored({ config, flow, records }, omitAcls(lost, changed.created), makeOpenFilter(target))
     ]
   }
 )

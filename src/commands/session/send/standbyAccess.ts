@@ -11,8 +11,8 @@ import { connectFlow } from "../../../flow/connect.ts"
 import { reportWrittenStandby } from "../../../checks/failover/blockFindings.ts"
 import { findWrittenTopics } from "../read/writtenTopics.ts"
 import { orIfDenied } from "../../../kafka/wire/denied.ts"
-import type { AclSite } from "../../../sync/acls/applySteps.ts"
-import type { FlowSide } from "../../../sync/acls/principals.ts"
+import type { ProbingSite } from "../../../sync/acls/proveIdentity.ts"
+import type { FlowSide } from "../../../sync/acls/identity.ts"
 import type { SendContext } from "../context.ts"
 import { assertSameSource } from "../../../topics/sourceCluster.ts"
 import { LAST_REFRESH, makePermission } from "../../../topics/permission.ts"
@@ -30,12 +30,13 @@ const openSite = Effect.fnUntraced(function*({ config, flow, reader, sender }: S
     ? Effect.succeed(reader.clusters.value)
     : Effect.tap(connectFlow(config, flow), (clusters) => assertSameSource({ config, flow, clusters }, sender.records))
   const cluster = side === "target" ? reader.targetAdmin : (yield* both).source
-  return { cluster, side, controlLog: toAclLog(sender) } satisfies AclSite
+  const client = side === "target" ? reader.target : cluster
+  return { config, flow, cluster, client, side, controlLog: toAclLog(sender) } satisfies ProbingSite
 })
 
 export const blockSourceWrites = Effect.fnUntraced(function*(context: SendContext, topics: ReadonlyArray<AclRoute>) {
   context.onStep(`blocking writes on "${context.flow.source}"`)
-  yield* addBlocks(context, yield* openSite(context, "source"), topics)
+  yield* addBlocks(yield* openSite(context, "source"), topics)
 })
 
 /** Needs that cluster only if it has blocks. `isSelected` takes the topic's name there. */
@@ -51,7 +52,7 @@ export const allowWrites = Effect.fnUntraced(
 
 const blockTopics = Effect.fnUntraced(function*(direction: SendContext, topics: ReadonlyArray<AclRoute>) {
   const { sender } = direction
-  yield* addBlocks(direction, yield* openSite(direction, "target"), topics)
+  yield* addBlocks(yield* openSite(direction, "target"), topics)
   const marked = topics.filter(({ target }) => readStoredAcls(sender.records).isLeftWritable(target))
   yield* sender.write(marked.map(({ target }) => planStandbyAccess(target, "blocked")))
 }, Effect.scoped)

@@ -3,6 +3,7 @@ import { assert, describe } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
 import { listUnanswered, ACL_APIS, CONFIG_APIS } from "../../../../src/flow/control/unansweredRequests.ts"
 import { openReadOnlyControlLog } from "../../../../src/flow/control/controlLog.ts"
+import { PROBE_PREFIX } from "../../../../src/sync/acls/principalProbe.ts"
 import { createAcls } from "../../../../src/kafka/wire/messages/createAcls.ts"
 import { createTopics } from "../../../../src/kafka/wire/messages/createTopics.ts"
 import { deleteAcls } from "../../../../src/kafka/wire/messages/deleteAcls.ts"
@@ -26,11 +27,13 @@ const SETTINGS = {
   "sync.topic.configs.interval.seconds": 2
 }
 
+const isProbe = (request: object): boolean => JSON.stringify(request).includes(PROBE_PREFIX)
+
 type Side = World["east"]
 
-/** Holds the next request of this API that changes something. */
+/** Holds the next request of this API that changes something, and is not the probe's. */
 const holdNext = (side: Side, api: { readonly key: number }, byMs = LATE_MS) =>
-  side.control(api, ({ request }) => request.validateOnly === true ? null : { kind: "late", byMs })
+  side.control(api, ({ request }) => request.validateOnly === true || isProbe(request) ? null : { kind: "late", byMs })
 
 const configOn = ({ state }: Side, name: string) => settingsOf(state, "topic", "orders").get(name)
 
@@ -74,15 +77,9 @@ describe("a late CreateAcls of a write block", () => {
   itVirtual("locks no application out if its process has stopped before any response", () =>
     Effect.gen(function*() {
       const { acls, assertStaysAllowed, run, start, until, west } = yield* makeWorld()
-      let isSent = false
-      west.faults(({ apiKey }) => {
-        if (apiKey !== createAcls.key) return null
-        isSent = true
-        return { kind: "late", byMs: LATE_MS }
-      })
+      const held = holdNext(west, createAcls)
       acls.east.add("ALLOW till WRITE topic orders")
-      yield* Effect.scoped(Effect.andThen(start, until(() => isSent)))
-      west.faults(() => null)
+      yield* Effect.scoped(Effect.andThen(start, until(() => held.used)))
       assert.isEmpty(listCodes(yield* run("promote")).filter((code) => code.startsWith("acl-")))
       yield* assertStaysAllowed("west", "till WRITE topic orders")
     }))

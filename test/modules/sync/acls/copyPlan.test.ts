@@ -50,7 +50,7 @@ const plan = (
     naming,
     topics: [{ source: "t", target: "east.t" }, { source: "u", target: "east.u" }],
     mirror: ["User:mirror"],
-    possibleMirrors: "mirror" in more ? more.mirror : ["User:mirror"],
+    closed: new Set(),
     own: ["User:mirror"],
     movedGroups: [],
     handedOver: [],
@@ -139,16 +139,6 @@ describe("unlike in MirrorMaker 2", () => {
     }
   })
 
-  it("any DENY is assumed to apply to the mirror if only the brokers know its principal (TLS, OAuth)", () => {
-    const unknown = { mirror: null }
-    const deny = (op: string) => plan([acl("DENY", op, "t", { principal: "User:dave" })], [], unknown)
-    assert.deepStrictEqual(deny("ALL").missing.map(describeAcl), ["DENY User:dave from * to READ topic east.t"])
-    assert.match(deny("ALL").notes.join(), /may lock the mirror out .*: it is copied as DENY READ/)
-    assert.deepStrictEqual(deny("WRITE").missing, [])
-    assert.match(deny("WRITE").notes.join(), /may lock the mirror out .*: it is not copied/)
-    assert.lengthOf(deny("READ").missing, 1)
-  })
-
   it("a DENY is created before any ALLOW", () => {
     assert.deepStrictEqual(created([acl("ALLOW", "READ"), acl("DENY", "DESCRIBE")]), [
       "DENY User:alice from * to DESCRIBE topic east.t",
@@ -189,12 +179,14 @@ describe("a DENY on a prefix", () => {
     assert.match(notes.join(), /READ topic east.t allows what the source denies with DENY .* topic prefix t/)
   })
 
-  it("withholds the ALLOW if it could lock the mirror out", () => {
+  it("withholds the ALLOW if it would lock the mirror out", () => {
     const acls = [acl("ALLOW", "READ", "*"), acl("DENY", "ALL", "t", { patternType: PREFIXED })]
-    const { missing, notes } = plan(acls, [], { mirror: null })
+    const { missing, notes } = plan(acls, [], { mirror: ["User:alice"] })
     assert.deepStrictEqual(missing, [acl("ALLOW", "READ", "east.u")])
     assert.match(notes.join(), /READ topic east.t is not copied/)
-    assert.deepStrictEqual(plan(acls, earlier, { mirror: null, copied }).missing, [acl("DENY", "READ", "east.t")])
+    assert.deepStrictEqual(plan(acls, earlier, { mirror: ["User:alice"], copied }).missing, [
+      acl("DENY", "READ", "east.t")
+    ])
   })
 })
 

@@ -40,7 +40,7 @@ describe("on a closed target", () => {
       ["its own names", ["ALLOW mirror ALL topic __onceover_*", "ALLOW mirror ALL topic ord*"]],
       ["every topic", ["ALLOW mirror ALL topic *"]]
     ] as const
-  )("no DENY is even planned for a principal that has a mirror's grants on %s", ([, grants]) =>
+  )("no DENY is created for a principal that has a mirror's grants on %s", ([, grants]) =>
     Effect.gen(function*() {
       const { assertMirrors, check, east, west } = yield* makeWorld(MIGRATION)
       west.isOpenByDefault = false
@@ -48,9 +48,11 @@ describe("on a closed target", () => {
       east.add(...PROTECTED)
       const { changes, findings } = yield* check
       assert.match(changes, /write block: DENY User:billing/, JSON.stringify(findings))
-      assert.notInclude(changes, "DENY User:mirror")
-      west.reject = ({ permissionType, principal }) => {
-        assert.notStrictEqual(`${permissionType} ${principal}`, "2 User:mirror")
+      // Only the probe tells a mirror with ACLs on * from an application.
+      assert.strictEqual(changes.includes("DENY User:mirror"), grants.length === 1)
+      assert.include(changes, "would first probe its principal")
+      west.reject = ({ permissionType, principal, resourceName }) => {
+        assert.notStrictEqual(`${permissionType} ${principal} ${resourceName}`, "2 User:mirror orders")
         return 0
       }
       yield* assertMirrors
@@ -62,7 +64,7 @@ describe("on a closed target", () => {
       ["the copy of a DENY", {}, [...PROTECTED, "DENY sa WRITE topic orders"], "sa"]
     ] as const
   )(
-    "%s that hits a mirror with a role is deleted, and not created again",
+    "%s that would hit a mirror with a role is never created",
     ([, flow, acls, principal]) =>
       Effect.gen(function*() {
         const decide: NonNullable<SecuredOptions["west"]>["decide"] = (_, { resourceName }) =>
@@ -75,18 +77,17 @@ describe("on a closed target", () => {
         west.add(`ALLOW ${principal} ALL topic ord*`)
         east.add(...acls)
         const deny = `DENY ${principal} WRITE topic orders`
-        const countDenials = (verb: RegExp) =>
-          clusters.lines.filter((line) => verb.test(line) && line.includes(`DENY User:${principal} `)).length
         yield* Effect.scoped(Effect.gen(function*() {
           yield* clusters.run
-          yield* clusters.until("the deletion", () => countDenials(/removed/) > 0)
           yield* clusters.until("the first record", () => clusters.values("orders").length === 1)
         }))
         clusters.append("orders", 0, "later")
         yield* Effect.andThen(clusters.run, Effect.sleep("30 seconds"))
-        assert.deepStrictEqual(
-          [clusters.values("orders").length, west.has(deny), countDenials(/removed/)],
-          [2, false, 1]
+        assert.deepStrictEqual([clusters.values("orders").length, west.has(deny)], [2, false])
+        assert.isEmpty(
+          clusters.lines.filter((line) =>
+            /^Info (copied|write block added)/.test(line) && line.includes(`DENY User:${principal} from * to WRITE`)
+          )
         )
       })
   )
@@ -137,7 +138,7 @@ describe("on an open target", () => {
         east.add(...PROTECTED)
         yield* clusters.run
         const isWarning = (line: string) =>
-          /do not know the mirror as User:KEY.*Allow the mirror's principal ALL on orders/.test(line)
+          /Set acls\.principal.*Or allow the mirror's principal ALL on orders/.test(line)
         yield* clusters.until("the warning", () => clusters.lines.some(isWarning))
         yield* Effect.sleep("30 seconds")
         assert.deepStrictEqual([listAcls(), clusters.values("orders")], [[], []])
