@@ -142,7 +142,7 @@ export interface Cluster {
   readonly negotiate: (to: Destination, api: ApiHead, options?: RequestOptions) => Effect.Effect<number, WireError>
   /**
    * Requests fresh metadata. Topics that do not exist or are not authorized are absent from the result, but the call
-   * fails if the broker rejects all of them. To get a topic's error, request that topic alone.
+   * fails if the broker denies all of them, or has any other error for one. To get a topic's denial, request that topic alone.
    */
   readonly topics: (names: ReadonlyArray<string>) => Effect.Effect<ReadonlyMap<string, TopicMetadata>, WireError>
   readonly allTopics: Effect.Effect<ReadonlyArray<TopicMetadata>, WireError>
@@ -150,7 +150,7 @@ export interface Cluster {
   readonly leader: (topic: string, partition: number) => Effect.Effect<PartitionMetadata, WireError>
   /**
    * Like `topics`, but uses the cache for topics whose partitions all have leaders. Does not retry, so a leader may
-   * be -1.
+   * be -1. A topic with any error is absent, so the result does not show that a topic is deleted.
    */
   readonly leaders: (names: ReadonlyArray<string>) => Effect.Effect<ReadonlyMap<string, TopicMetadata>, WireError>
   /** Looks a topic up by id in the cache, and requests metadata on a miss. */

@@ -117,7 +117,7 @@ export class MetadataCache {
       // The topic exists even if some partitions have no leader (-1).
       if (entry.errorCode === 0 || (entry.errorCode === LEADER_NOT_AVAILABLE && topic.partitions.length > 0)) {
         found.set(topic.name, this.applyTopic(topic, atMs))
-      } else if (MISSING_TOPIC_CODES.has(entry.errorCode) || entry.errorCode === LEADER_NOT_AVAILABLE) {
+      } else if (MISSING_TOPIC_CODES.has(entry.errorCode)) {
         this.remove(topic.name)
       } else {
         const subject = `topic ${topic.name || topic.id}`

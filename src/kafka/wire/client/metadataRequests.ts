@@ -1,8 +1,8 @@
 /** Looks up brokers, topics and leaders, and keeps the client's metadata cache up to date. */
 import { Effect } from "effect"
 import type { Destination, PartitionMetadata, TopicMetadata } from "../cluster.ts"
-import { explainDenial } from "../denied.ts"
-import { brokerError, ConnectionError, type WireError } from "../errors.ts"
+import { explainDenial, isDenied } from "../denied.ts"
+import { type BrokerError, brokerError, ConnectionError, type WireError } from "../errors.ts"
 import { metadata } from "../messages/metadata.ts"
 import { partitionName } from "../partitionName.ts"
 import { ProtocolError } from "../protocol/bytes.ts"
@@ -66,8 +66,16 @@ const applyComparison = Effect.fnUntraced(function*(client: ClientState, respons
   return comparison
 })
 
+interface MetadataOptions {
+  readonly minVersion?: number
+  readonly to?: Destination
+  /** Selects the errors that only leave their topic out of the result. Any other fails the request, or its topic would look deleted. */
+  readonly isTolerated?: (error: BrokerError) => boolean
+}
+
 const requestMetadata = Effect.fnUntraced(
-  function*(client: ClientState, topics: RequestedTopics, minVersion: number, to: Destination = ANY) {
+  function*(client: ClientState, topics: RequestedTopics, options: MetadataOptions = {}) {
+    const { isTolerated = isDenied, minVersion = METADATA_MIN_VERSION, to = ANY } = options
     let response = yield* sendMetadata(client, to, topics, minVersion)
     if (needsComparison(client, topics, response)) {
       const { fresher } = yield* applyComparison(client, response)
@@ -77,16 +85,15 @@ const requestMetadata = Effect.fnUntraced(
     } else applyBrokers(client, response, yield* nowMs)
     const { found, refused } = client.cache.applyTopics(response, yield* nowMs)
     // One unauthorized topic must not fail the others. Requesting it alone returns its error.
-    const [first] = refused
-    return first !== undefined && refused.length === response.topics.length
-      ? yield* explainDenial(client, first)
-      : found
+    const error = refused.find((one) => !isTolerated(one)) ??
+      (refused.length === response.topics.length ? refused[0] : undefined)
+    return error === undefined ? found : yield* explainDenial(client, error)
   }
 )
 
 /** Refreshes the list of brokers from one of them. */
 export const fetchBrokersFrom = (client: ClientState, id: number): Effect.Effect<unknown, WireError> =>
-  requestMetadata(client, [], METADATA_MIN_VERSION, { kind: "broker", id })
+  requestMetadata(client, [], { to: { kind: "broker", id } })
 
 /** Implements `Cluster.confirmBrokers`. */
 export const confirmBrokers = Effect.fnUntraced(function*(client: ClientState): Effect.fn.Return<void, WireError> {
@@ -114,8 +121,11 @@ const applyBrokers = ({ cache, coordinators, pool }: ClientState, response: Meta
   if (gone.some(pool.isFailing)) gone.forEach(pool.abandon)
 }
 
-export const fetchMetadata = (client: ClientState, names: ReadonlyArray<string> | null): Topics =>
-  requestMetadata(client, names?.map((name) => ({ name })) ?? null, METADATA_MIN_VERSION)
+export const fetchMetadata = (
+  client: ClientState,
+  names: ReadonlyArray<string> | null,
+  options?: MetadataOptions
+): Topics => requestMetadata(client, names?.map((name) => ({ name })) ?? null, options)
 
 export const readBrokers = Effect.fnUntraced(function*(client: ClientState) {
   const { cache, oldestFreshMs } = client
@@ -123,8 +133,8 @@ export const readBrokers = Effect.fnUntraced(function*(client: ClientState) {
   return cache.brokers
 })
 
-export const fetchTopics = (client: ClientState, names: ReadonlyArray<string>): Topics =>
-  names.length === 0 ? Effect.succeed(new Map()) : fetchMetadata(client, names)
+export const fetchTopics = (client: ClientState, names: ReadonlyArray<string>, options?: MetadataOptions): Topics =>
+  names.length === 0 ? Effect.succeed(new Map()) : fetchMetadata(client, names, options)
 
 export const findLeader = (
   client: ClientState,
@@ -151,7 +161,8 @@ export const findLeader = (
 
 export const findLeaders = Effect.fnUntraced(function*(client: ClientState, names: ReadonlyArray<string>) {
   const found = client.cache.topicsWithLeaders(names, yield* client.oldestFreshMs)
-  const fetched = yield* fetchTopics(client, names.filter((name) => !found.has(name)))
+  // Records must reach the other topics, and a topic that is left out has no leader.
+  const fetched = yield* fetchTopics(client, names.filter((name) => !found.has(name)), { isTolerated: () => true })
   for (const topic of fetched.values()) found.set(topic.name, topic)
   return found
 })
@@ -159,7 +170,7 @@ export const findLeaders = Effect.fnUntraced(function*(client: ClientState, name
 export const findTopicById = Effect.fnUntraced(function*(client: ClientState, id: string) {
   const cached = client.cache.topicById(id, yield* client.oldestFreshMs)
   if (cached !== null || id === ZERO_UUID) return cached
-  const found = yield* requestMetadata(client, [{ name: null, topicId: id }], METADATA_BY_ID_VERSION)
+  const found = yield* requestMetadata(client, [{ name: null, topicId: id }], { minVersion: METADATA_BY_ID_VERSION })
   return found.values().find((topic) => topic.id === id) ?? null
 })
 
