@@ -36,6 +36,7 @@ import {
 import type { MirroredTopic, TopicProblem } from "./selectTopics.ts"
 import { checkHasHadRecords } from "../kafka/admin/hasHadRecords.ts"
 import type { Cluster } from "../kafka/wire/cluster.ts"
+import { orIfDenied } from "../kafka/wire/denied.ts"
 import { findTopics } from "../kafka/admin/findTopics.ts"
 import { listHighWatermarks, toPartitionCounts, toTopicLogs } from "../kafka/admin/listOffsets.ts"
 import { partitionNames } from "../kafka/wire/partitionName.ts"
@@ -145,7 +146,8 @@ const selectInherited = Effect.fnUntraced(
     const inherited = new Set<ForeignTopic>()
     const skipping = copied.filter(({ topic }) => !hasBacklog(topic.source))
     for (const [by, topics] of Map.groupBy(skipping, ({ ownership }) => ownership.by)) {
-      const isStopped = by !== undefined && (yield* readRunningSettings(clusters.target, by)) === null
+      // A flow whose group is denied may be running.
+      const isStopped = by !== undefined && (yield* orIfDenied(readRunningSettings(clusters.target, by), {})) === null
       if (isStopped) topics.forEach((topic) => inherited.add(topic))
     }
     return inherited

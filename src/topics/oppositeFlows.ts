@@ -40,10 +40,13 @@ import { needsProvenance } from "./provenance.ts"
 
 type SearchingFlow = Pick<ConnectedFlow, "clusters" | "config" | "controlLog" | "flow">
 
+/** What the other flow's leader group shows. It is unknown if an ACL denies that group, or its coordinator does not respond. */
+type OtherState = "running" | "stopped" | "unknown"
+
 export interface FlowLoop {
   /** The other flow. */
   readonly name: string
-  readonly isRunning: boolean
+  readonly state: OtherState
   /** The topics of this flow that the other flow mirrors back. */
   readonly topics: ReadonlyArray<MirroredTopic>
   /** Both flows have the header enabled, but a renamed topic does not get it. */
@@ -118,7 +121,7 @@ const findUndecided = Effect.fnUntraced(function*(
   { clusters, controlLog }: SearchingFlow,
   topics: ReadonlyArray<MirroredTopic>,
   unread: UnreadFlow,
-  settings: SharedSettings | null
+  { settings, state }: { readonly settings: SharedSettings | null; readonly state: OtherState }
 ) {
   // A denial may never end, so it holds back only the topics that the running flow may select.
   const mayBeSelected = unread.cause === "unavailable" ? () => true : makeSettingsFilter(settings)
@@ -130,7 +133,7 @@ const findUndecided = Effect.fnUntraced(function*(
     const existing = onTarget.get(target)
     return existing !== undefined && findOwnership(existing)?.isCreated !== true
   })
-  const loop: FlowLoop = { name: unread.name, isRunning: settings !== null, topics: undecided, unread }
+  const loop: FlowLoop = { name: unread.name, state, topics: undecided, unread }
   return undecided.length === 0 ? [] : [loop]
 })
 
@@ -138,9 +141,6 @@ const findUndecided = Effect.fnUntraced(function*(
 const hasChosenName = ({ flow }: SearchingFlow, topic: MirroredTopic): boolean =>
   flow.topicMapping.has(topic.source) || isRerouted(topic) || topic.otherTargets !== undefined ||
   flow.transforms.some(isUserCode)
-
-/** What the other flow's leader group shows. A group that an ACL hides counts as stopped. */
-type OtherState = "running" | "stopped" | "no response"
 
 /** Selects the topics that the other flow's state does not rule out, before its control topic is read. */
 const selectCandidates = (
@@ -155,7 +155,7 @@ const selectCandidates = (
     startOf(flow, source) === "latest" || flow.onAlreadyMirrored !== "fail"
   const mayLoop = (topic: MirroredTopic): boolean => {
     if (state === "running") return true
-    return !hasRoute(own, topic) && (state === "no response" || !expectsCopies(topic))
+    return !hasRoute(own, topic) && (state === "unknown" || !expectsCopies(topic))
   }
   return topics.filter((topic) => may("records", topic.source) && mayLoop(topic))
 }
@@ -168,7 +168,7 @@ const selectCandidates = (
  * | ----------- | -------------------------- | -------------------------------------- | ------------------------------ |
  * | running     | mirroring                  | loops                                  | loops (1)                      |
  * | running     | paused, or about to begin  | loops                                  | goes on                        |
- * | no response | any open route             | loops                                  | goes on                        |
+ * | unknown     | any open route             | loops                                  | goes on                        |
  * | stopped     | any open route             | loops (2)                              | goes on                        |
  * | any         | unavailable                | waits (2)                              | goes on                        |
  * | running     | denied                     | waits if the other flow may select it  | goes on                        |
@@ -191,7 +191,7 @@ const findLoopWith = Effect.fnUntraced(function*(
   const response = yield* Effect.option(Effect.timeout(readRunningSettings(clusters.source, name), REQUEST_TIMEOUT))
   // Without a response, the flow may be running, with unknown settings.
   const settings = Option.getOrElse(response, (): SharedSettings => ({}))
-  const state: OtherState = Option.isNone(response) ? "no response" : settings === null ? "stopped" : "running"
+  const state: OtherState = Option.isNone(response) ? "unknown" : settings === null ? "stopped" : "running"
   const isOtherWithoutHeader = runsWithoutHeader(settings)
   if ((settings?.[SOURCE_CLUSTER_ID] ?? clusters.targetId) !== clusters.targetId) return []
   const own = controlLog.cached()
@@ -205,7 +205,7 @@ const findLoopWith = Effect.fnUntraced(function*(
   if (candidates.length === 0) return []
 
   const read = yield* readControlTopic(clusters.source, name)
-  if (Result.isFailure(read)) return yield* findUndecided(searching, candidates, read.failure, settings)
+  if (Result.isFailure(read)) return yield* findUndecided(searching, candidates, read.failure, { settings, state })
   const profile = readProfile(read.success)
   const otherPassesOn = (isOtherWithoutHeader ?? profile?.passesOnCopies) === true
 
@@ -219,8 +219,7 @@ const findLoopWith = Effect.fnUntraced(function*(
     return route.isActive && (lacksHeader(topic) || (otherPassesOn && profile !== undefined))
   }
   const looping = written.filter((topic) => routes.get(topic.source)?.some((route) => closesLoop(topic, route)))
-  const isRunning = state !== "stopped"
-  const loop: FlowLoop = { name, isRunning, topics: looping, isRenamed: flow.control.provenance && !otherPassesOn }
+  const loop: FlowLoop = { name, state, topics: looping, isRenamed: flow.control.provenance && !otherPassesOn }
   return looping.length === 0 ? [] : [loop]
 })
 
@@ -305,12 +304,18 @@ export const findUndecidedLoops = (searching: SearchingFlow, selection: Paramete
       )
   )
 
+const STATE_CLAUSES: Readonly<Record<OtherState, string>> = {
+  running: "",
+  stopped: ", which is stopped now,",
+  unknown: ", which may be running,"
+}
+
 /** Describes a certain loop. `what` names its topics. */
-export const describeLoop = (flow: ResolvedFlow, { isRenamed, isRunning, name }: FlowLoop, what: string): string => {
+export const describeLoop = (flow: ResolvedFlow, { isRenamed, name, state }: FlowLoop, what: string): string => {
   const cause = isRenamed === true
     ? "the records of a renamed topic get no provenance header"
     : `${flow.control.provenance ? "that" : "this"} flow has provenance.header.enabled: false`
-  const other = `flow ${name}${isRunning ? "" : ", which is stopped now,"}`
+  const other = `flow ${name}${STATE_CLAUSES[state]}`
   return `${other} mirrors ${what} back from "${flow.target}", and ${cause}, so together they would copy records endlessly`
 }
 

@@ -4,6 +4,7 @@
  */
 import { Effect } from "effect"
 import type { ResolvedFlow } from "../../config/types.ts"
+import { leaderGroupId } from "../../flow/control/leader.ts"
 import { aboutFlow, makeFinding } from "../../flow/findings/finding.ts"
 import { ADD_HEADER_TO_RENAMED, describeLoop, findLoops, type FlowLoop, hasRoute } from "../../topics/oppositeFlows.ts"
 import { listTopics } from "../../util/plural.ts"
@@ -20,7 +21,16 @@ const reportLoop = (code: "loop-refused" | "endless-loop", flow: ResolvedFlow, l
         ? `To mirror both ways at once, ${ADD_HEADER_TO_RENAMED}. That removes the prefix from their other copies`
         : "To mirror both ways at once, set provenance.header.enabled: true on both flows, and restart the other one first"
     },
-    ...loop.isRunning ? [] : [{ text: `If flow ${loop.name} will not run again, run onceover retire with its file` }]
+    ...loop.state === "running"
+      ? []
+      : [{ text: `If flow ${loop.name} will not run again, run onceover retire with its file` }],
+    ...loop.state === "unknown"
+      ? [{
+        text: `To let this flow see whether that one runs, grant DESCRIBE on group ${
+          leaderGroupId(loop.name)
+        } on "${flow.source}"`
+      }]
+      : []
   ]
   return makeFinding(code, aboutFlow(flow.name), message, { remedies })
 }

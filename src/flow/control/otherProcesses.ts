@@ -218,12 +218,12 @@ export const listProcesses = (
   }).pipe((list) => orIfDenied(list, null))
 
 /**
- * The settings on which all running processes of a flow agree; none during a rebalance. Null if no process runs, or an ACL denies
- * describing their group.
+ * The settings on which all running processes of a flow agree; none during a rebalance. Null if no process runs. Fails if an ACL
+ * denies describing their group.
  */
 export const readRunningSettings = (target: Cluster, flow: string): Effect.Effect<SharedSettings | null, WireError> =>
-  Effect.map(orIfDenied(retryOnCoordinator(target, flow, describeLeaderGroup(target, flow)), null), (group) => {
-    if (group === null || group.members.length === 0) return null
+  Effect.map(retryOnCoordinator(target, flow, describeLeaderGroup(target, flow)), (group) => {
+    if (group.members.length === 0) return null
     const [first, ...others] = groupBySettings(group.members.map(({ memberMetadata }) => memberMetadata))
     const entries = Object.entries(first?.settings ?? {})
     return Object.fromEntries(
