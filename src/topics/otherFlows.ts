@@ -112,7 +112,7 @@ export interface OtherFlowsOptions {
   /** The flows that the caller does not count as others. */
   readonly except?: ReadonlyArray<string>
   /**
-   * Whether flows count as unread if the principal could not even see their control topics. Advice to delete a topic needs that.
+   * Whether flows count as unread if the principal could not even see their control topics. A deletion, or the advice to make one, needs that.
    * Work that a flow must also do with minimal ACLs cannot have it.
    */
   readonly countsHidden?: boolean

@@ -21,7 +21,11 @@ export const unreadFlows: Guard = {
     if (denying.length === 0) return NO_FINDINGS
     const message = `the flow may not read the control topics of other flows on "${denying.join("\" and \"")}", ` +
       "so it cannot check whether one of them writes its topics, has moved their clients, or mirrors them back"
-    const remedies = [{ text: `If flows of other files use these clusters, grant READ on ${controlTopicName("")}*` }]
+    const grant = `grant READ on ${controlTopicName("")}*`
+    const text = flow.control.syncTopicDeletes && denying.includes(flow.target)
+      ? `sync.topic.deletes deletes nothing until you ${grant}`
+      : `If flows of other files use these clusters, ${grant}`
+    const remedies = [{ text }]
     return { findings: [makeFinding("other-flows-not-checked", aboutFlow(flow.name), message, { remedies })] }
   })
 }

@@ -160,7 +160,10 @@ const describeRequests = (records: ControlRecords, partitions: ReadonlyArray<Sou
   partitions.map((at) => findReplay(records, at)).map((replay) => [replay?.generation, replay?.requested]).join()
 
 const assertGroupUnshared = Effect.fnUntraced(function*(config: ResolvedConfig, found: TopicInFlow) {
-  const reason = yield* describeSharedGroup({ ...found, config })
+  const reason = yield* Effect.mapError(describeSharedGroup({ ...found, config }), ({ message }) =>
+    refuse(
+      `could not check whether others read in group ${found.flow.groupId}: ${message}. Fix that cause, and run this command again`
+    ))
   if (reason === null) return
   return yield* refuse(`${reason}. Stop them, run this command again, and start them once the replay has started`)
 })

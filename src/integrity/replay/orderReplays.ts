@@ -45,7 +45,8 @@ const refuseIf = (what: string | null): Effect.Effect<void, ReplayRefused> =>
 const assertReplayable = Effect.fnUntraced(function*(connected: OrderingFlow) {
   const { flow } = connected
   yield* refuseIf(offsetModeOf(flow).resumesFromTarget ? "with offsets: equal, a record has only one offset" : null)
-  yield* refuseIf(yield* describeSharedGroup(connected))
+  // The source has lost records, so the replay must not depend on this read. If the flow then waits, it reports the members.
+  yield* refuseIf(yield* Effect.orElseSucceed(describeSharedGroup(connected), () => null))
 })
 
 /** Plans the requests for the orders that no replay fulfills yet. */

@@ -120,8 +120,7 @@ export const describeSharedGroup = Effect.fnUntraced(function*(
   { clusters, config, flow }: Pick<ConnectedFlow, "clusters" | "config" | "flow">
 ) {
   const isSelected = makeFileFilter(config, flow)
-  // If the members are unknown, the flow reports them while it waits, and --cancel ends that wait.
-  const subscriptions = yield* Effect.orElseSucceed(listSubscriptions(clusters.source, flow.groupId), () => [])
+  const subscriptions = yield* listSubscriptions(clusters.source, flow.groupId)
   const foreign = new Set(subscriptions.flatMap(({ topics }) => topics.some(isSelected) ? [] : topics))
   if (foreign.size === 0) return null
   return `another flow or application reads ${

@@ -11,7 +11,7 @@
  * - The source has not just lost the end of a log. A restore from a backup also loses the topics that were created after it.
  * - The topic is not paused. After a failover, the target topic is the one in use.
  * - No other topic, of this flow or another, is or was mirrored to the same target topic. While any flow's control topic
- *   is unreadable, nothing is deleted.
+ *   is unreadable, or an ACL may hide one, nothing is deleted.
  * - If a router names the target topic, no transform runs the user's code, which may send other topics' records there too.
  *
  * The decision is made once. The flow forgets a source topic only if no copy is left, because the stored id is what shows that a
@@ -252,6 +252,15 @@ const findGone = ({ source, sourceId }: DeletionOptions, records: ControlRecords
   return findUnknownTopics(source, sourceId, missed.keys().filter((topic) => may("deletion", topic)))
 }
 
+const describeUnread = (target: Cluster, { unread }: OtherFlows): string => {
+  const topics = unread.map(({ name }) => controlTopicName(name))
+  const why = `${topics.join(", ")} cannot be read, and may show that another flow mirrors to the same topics`
+  const remedy = unread.every(({ cause }) => cause === "unavailable")
+    ? "If that flow was removed permanently, delete its control topic"
+    : `Grant ${target.principal} READ on the topics with the prefix ${controlTopicName("")} on "${target.name}"`
+  return `topic deletes are not synced: ${why}. ${remedy}`
+}
+
 /** Reads the facts about these deleted topics. It fails with the pass's report if nothing may be decided now. Changes nothing. */
 const examineDeleted = Effect.fnUntraced(function*(
   options: DeletionOptions,
@@ -274,13 +283,9 @@ const examineDeleted = Effect.fnUntraced(function*(
     { ...outputs, topics },
     readSourceAccidents(options, storage, sinceMs)
   )
-  const otherFlows = yield* readOtherFlows(options.targetAdmin, { except: [options.flow] })
-  const unread = otherFlows.unread.map(({ name }) => controlTopicName(name))
-  if (mayDelete && unread.length > 0) {
-    const why = `${unread.join(", ")} cannot be read, and may show that another flow mirrors to the same topics`
-    const problem =
-      `topic deletes are not synced: ${why}. If that flow was removed permanently, delete its control topic`
-    return Result.fail(makeTaskReport(options.flow, 0, [problem]))
+  const otherFlows = yield* readOtherFlows(options.targetAdmin, { except: [options.flow], countsHidden: true })
+  if (mayDelete && otherFlows.unread.length > 0) {
+    return Result.fail(makeTaskReport(options.flow, 0, [describeUnread(options.targetAdmin, otherFlows)]))
   }
   return Result.succeed({ ...outputs, accidents, topics, records, otherFlows })
 })

@@ -144,6 +144,8 @@ const flows = [byDefault, withAll]
 const userOf = (flow: Flow, end: "source" | "target"): string => `${flow.name}-${end}`
 const all = (flow: Flow, end: "source" | "target"): ReadonlyArray<Permission> =>
   end === "source" ? flow.source : [...flow.target, ...flow.unseen ?? []]
+/** sync.topic.deletes needs it. It covers the flow's own control topic, so the principals that lack one ACL do not get it. */
+const READS_OTHER_FLOWS = on("__onceover_control_*", "READ")
 
 /** A principal for each right, which has all but that. */
 interface Lacking {
@@ -274,6 +276,7 @@ beforeAll(async () => {
   for (let at = 0; at < principals.length; at += 8) {
     await Promise.all(principals.slice(at, at + 8).map(([user, rights]) => allow(kafka, user, rights)))
   }
+  await allow(kafka, userOf(withAll, "target"), READS_OTHER_FLOWS)
   await createTopics(kafka, [{ topic: byDefault.name, partitions: 2 }, { topic: withAll.name }, { topic: gone }])
   await load(kafka, makeRecords({ topic: byDefault.name, count: 20, partitions: 2 }))
   await load(kafka, makeRecords({ topic: withAll.name, count: 20 }))

@@ -127,7 +127,7 @@ export const readKeyContext = Effect.fnUntraced(
       opposite: topics.some(({ check }) => check.turn > 0)
         ? yield* readOppositeRecords(flow, source)
         : toKnown(new Map()),
-      otherFlows: yield* Effect.cached(readOtherFlows(target, { except: [flow.name] }))
+      otherFlows: yield* Effect.cached(readOtherFlows(target, { except: [flow.name], countsHidden: true }))
     }
     return context
   }

@@ -107,6 +107,7 @@ const requireMirroredTopics = (flow: ResolvedFlow): Requirements => {
     ...when(
       control.syncTopicDeletes,
       admin("TOPIC", "target topics", ["DELETE"], "topic deletions are not synced (sync.topic.deletes)"),
+      admin("TOPIC", [toPrefix(controlTopicName(""))], ["READ"]),
       reader(
         "TOPIC",
         [toLiteralName(CONSUMER_OFFSETS)],
