@@ -14,7 +14,7 @@ export const RUN = { ...STATE, kind: "run", accept: { flag: false, file: false }
 /** A topic's copy is damaged, or may be. The finding gets the steps that replace the copy. */
 export const DAMAGE = { ...STATE, kind: "damage" } as const
 
-/** The standby has records that the primary does not. Only this kind stops `retire`. */
+/** The standby has records that the primary does not. This kind stops `retire`. */
 export const STRANDED = { ...STATE, kind: "stranded" } as const
 
 /** A topic or group was deleted. The service merges these findings, and lets the notes among them expire. */

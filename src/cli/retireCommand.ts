@@ -2,6 +2,8 @@
 import type { RetireReport, RetireRequest } from "../commands/operate/retire.ts"
 import type { RemainingBlocks } from "../commands/session/send/retirement.ts"
 import { formatWords } from "../flow/findings/commandText.ts"
+import { CATALOG } from "../catalog/catalog.ts"
+import { listStopping } from "../flow/findings/policy.ts"
 import { ALL_OPTION, FLOW_OPTION, JSON_OPTION } from "./arguments.ts"
 import { defineReportCommand } from "./command.ts"
 import type { Detail } from "./detail.ts"
@@ -9,10 +11,13 @@ import { pointToReference, renderFindings } from "./findingLines.ts"
 import { joinLines, listShownTopics } from "./operateLines.ts"
 import { indent } from "./table.ts"
 
-const adviseOnRetire = (findings: RetireReport["findingDetails"]): string =>
-  findings.some(({ outcome }) => outcome === "stops")
+const adviseOnRetire = (findings: RetireReport["findingDetails"]): string => {
+  const stopping = listStopping(findings)
+  if (stopping.length === 0) return "Nothing was changed. Add --yes to retire the flow."
+  return stopping.some(({ code }) => CATALOG[code].kind === "stranded")
     ? "Nothing was changed, because records are stranded. Resolve the problems above, or abandon the records with --yes --force."
-    : "Nothing was changed. Add --yes to retire the flow."
+    : "Nothing was changed, because a check could not be made. Fix its cause. If you cannot, make sure that the flow has stopped, and abandon any stranded records with --yes --force."
+}
 
 const describeRetire = (
   { deleted, findingDetails, flow, problems, resources }: RetireReport,
@@ -40,7 +45,7 @@ export const retireCommand = defineReportCommand({
   options: {
     flow: { ...FLOW_OPTION, text: "the flow (required if the file has several)" },
     yes: { value: null, text: "delete; without it, only list what would be deleted" },
-    force: { value: null, text: "delete although records are stranded" },
+    force: { value: null, text: "delete although records are stranded, or a check could not be made" },
     all: ALL_OPTION,
     json: JSON_OPTION
   },

@@ -12,12 +12,14 @@ export const hasOtherEnabledFlows = (config: ResolvedConfig, { name }: Pick<Reso
 
 /** `goal` opens the first step. `settings` are what the flow needs from then on. */
 const adviseOnFreshStart = (config: ResolvedConfig, flow: ResolvedFlow, goal: string, settings: string) => {
+  // The replaced cluster cannot be checked for stranded records.
+  const force = flow.isFailoverEnabled
   const { name } = flow.reverses ?? flow
   const reload = adviseReload(config.path)
   const hasOthers = hasOtherEnabledFlows(config, { name })
   return inOrder(
     { text: `${goal}, ${hasOthers ? `set enabled: false on flow ${name}, and ${reload}` : "stop the flow"}` },
-    { text: "Once it has stopped", command: makeCommand("retire", config.path, { flow: name, yes: true }) },
+    { text: "Once it has stopped", command: makeCommand("retire", config.path, { flow: name, yes: true, force }) },
     { text: hasOthers ? `Then enable the flow${settings}, and ${reload}` : `Then start the flow${settings}` }
   )
 }

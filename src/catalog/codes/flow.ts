@@ -22,13 +22,13 @@ export const FLOW_FINDINGS = {
     headline: () => "a part of the flow could not be checked",
     remedy: "Fix that cause. If the mirror lacks an ACL, check --print-acls prints the grants",
     about:
-      "onceover could not read something that it compares, usually because its principal lacks an ACL. The message says what and why. Grant the ACL, or compare that part yourself."
+      "onceover could not read something that it compares, usually because its principal lacks an ACL. The message says what and why. Grant the ACL, or compare that part yourself. `retire` takes no `--allow`: if it could not check for stranded records or for running processes, it needs `--force`."
   },
   "other-flows-not-checked": {
     ...RUN,
     severity: "note",
     about:
-      "The mirror lacks READ on the `__onceover_control_*` topics of a cluster. The flow runs, but it cannot check what other flows do with its topics, and advises no deletion. If flows of other files use the cluster, [grant that ACL](loops.md#flows-in-separate-files). While a flow cannot read those topics, new topics and deletions may wait. It also lowers no limit of a topic that others might share, which is a routed topic or a copy with its source's name. If the mirror may not even describe them, nothing waits. `sync.topic.deletes` can then delete a topic that another flow writes to, and only the aliases prevent a loop of prefixed copies."
+      "The mirror lacks READ on the `__onceover_control_*` topics of a cluster. The flow runs, but it cannot check what other flows do with its topics, and advises no deletion. If flows of other files use the cluster, [grant that ACL](loops.md#flows-in-separate-files). While a flow cannot read those topics, new topics and deletions may wait. It also lowers no limit of a topic that others might share, which is a routed topic or a copy with its source's name. If the mirror may not even describe them, no new topic waits, and only the aliases prevent a loop of prefixed copies. In either case, `sync.topic.deletes` and `keys --delete` delete nothing."
   },
   "internal-topic-unsafe": {
     ...STATE,

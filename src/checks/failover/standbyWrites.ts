@@ -8,6 +8,7 @@ import { between, EMPTY, endOf, intersect, type RangeSet, size, subtract, union 
 import { pluralize } from "../../util/plural.ts"
 import { listFirst } from "../../util/text.ts"
 import type { Cluster } from "../../kafka/wire/cluster.ts"
+import { OperationFailed, type WireError } from "../../kafka/wire/errors.ts"
 import { partitionName, partitionNameOf } from "../../kafka/wire/partitionName.ts"
 import { makeCommand } from "../../flow/findings/commandText.ts"
 import { controlTopicName } from "../../flow/control/controlLog.ts"
@@ -98,6 +99,34 @@ export class StandbyWatch {
           return [{ topic, partition, offsets, mayBeShared: snapshot.isShared(topic.target, topic.sourceId) === null }]
         })
     )
+  }
+
+  /** Like `read`, but without a limit, and it fails if it has found nothing and could not check every offset. */
+  readAll(
+    snapshot: TranslationSnapshot,
+    topics: ReadonlyArray<MirroredTopic>
+  ): Effect.Effect<ReadonlyArray<StandbyWrite>, WireError> {
+    const ranges = snapshot.transactional ? listWatchedRanges(snapshot, topics) : []
+    const countUnchecked = (range: WatchedRange): number => Math.max(0, range.to - this.#findUnchecked(range))
+    const countAll = (): number => ranges.reduce((sum, range) => sum + countUnchecked(range), 0)
+    return Effect.gen({ self: this }, function*() {
+      for (let before = Infinity; countAll() < before;) {
+        before = countAll()
+        const writes = yield* this.read(snapshot, topics)
+        if (writes.length > 0) return writes
+      }
+      for (const range of ranges) {
+        const name = partitionNameOf(range.at)
+        const error = snapshot.target.unreachable.get(name)
+        if (error !== undefined) return yield* Effect.fail(error)
+        if (countUnchecked(range) === 0) continue
+        const why = snapshot.isMapComplete
+          ? `${name} could not be read from offset ${this.#findUnchecked(range)} on`
+          : "an open transaction hides a part of the offset map until it times out"
+        return yield* Effect.fail(new OperationFailed("unreadable", why))
+      }
+      return []
+    })
   }
 
   #recall(at: IdentifiedPartition): Checked {

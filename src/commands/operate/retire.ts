@@ -8,7 +8,7 @@ import { adviseReload } from "../../config/noFile.ts"
 import { isFailoverRuledOut } from "../../config/purpose.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
 import { type CommandError, refuse } from "../../flow/commands/sender.ts"
-import type { JudgedFinding } from "../../flow/findings/policy.ts"
+import { type JudgedFinding, toDistinctKey } from "../../flow/findings/policy.ts"
 import { ClusterUnusable, isOutage } from "../../flow/errors.ts"
 import {
   planRetirement,
@@ -19,57 +19,44 @@ import {
 import { inFlow, selectFlows } from "../selection.ts"
 import { listDirections } from "../../config/reverseFlow.ts"
 import { openSession, openTargetSession } from "../session/flowSession.ts"
-import { makeCommand } from "../../flow/findings/commandText.ts"
-import { toUnchecked } from "../../checks/failover/readiness.ts"
-import type { TopicSnapshot } from "../../checks/failover/snapshot.ts"
-import { isComparable, toNames } from "../../checks/failover/topicInventory.ts"
 import { CATALOG } from "../../catalog/catalog.ts"
-import { aboutFlow, type Finding, makeFinding } from "../../flow/findings/finding.ts"
+import type { Finding } from "../../flow/findings/finding.ts"
+import { leaderGroupId } from "../../flow/control/leader.ts"
 import { hasOtherEnabledFlows } from "../../topics/freshStart.ts"
-import { listTopics } from "../../util/plural.ts"
 import { readReadiness } from "../session/readiness.ts"
-import { omitIfFailoverDisabled } from "../../checks/failover/unplanned.ts"
+import {
+  type LeftBehind,
+  NOTHING_LEFT,
+  readLeftBehind,
+  reportUnchecked,
+  toFailedCheck
+} from "../session/read/leftBehind.ts"
 
-// What `retire` would leave behind. Without its internal topics, a flow can no longer find the records that it did not mirror.
+const checkRecords = Effect.fnUntraced(function*(config: ResolvedConfig, flow: ResolvedFlow) {
+  const { reader } = yield* openSession({ config, flow })
+  return yield* readLeftBehind(reader, yield* readReadiness(reader))
+}, Effect.scoped)
 
-const findUnpromoted = ({ file, flow, pending }: TopicSnapshot): ReadonlyArray<Finding> => {
-  const topics = toNames(pending.filter(isComparable))
-  if (topics.length === 0) return []
-  const written = `records that were written to ${listTopics(topics)} since the flow last caught up`
-  const message = `${written} will stay on "${flow.source}" only`
-  if (isFailoverRuledOut(flow)) {
-    const text = `If "${flow.target}" needs them, stop their producers, and let the flow catch up before you retire it`
-    return [makeFinding("retired-unmirrored", aboutFlow(flow.name), message, { remedies: [{ text }] })]
-  }
-  const command = makeCommand("promote", file, { flow: (flow.reverses ?? flow).name, to: flow.target })
-  const remedies = [{
-    text: `If the clients are to move to "${flow.target}", then before you retire the flow`,
-    command
-  }]
-  return [makeFinding("retired-unpromoted", aboutFlow(flow.name), message, { remedies })]
+const judge = (stops: boolean) => (finding: Finding): JudgedFinding => ({
+  ...finding,
+  allow: null,
+  outcome: stops ? "stops" : "reported"
+})
+
+/** Stranded records stop `retire`, and so does a check for them that could not be made. It takes no `--allow`. */
+const judgeForRetire = ({ findings, unchecked }: LeftBehind, mayStop: boolean): ReadonlyArray<JudgedFinding> => {
+  const keys = new Set(unchecked.map(toDistinctKey))
+  const others = findings.filter((one) => !keys.has(toDistinctKey(one)))
+  return [
+    ...unchecked.map(judge(mayStop)),
+    ...others.map((one) => judge(mayStop && CATALOG[one.code].kind === "stranded")(one))
+  ]
 }
 
-const toUncheckedRecords = (flow: ResolvedFlow, error: Error): Finding =>
-  toUnchecked(flow, `whether "${flow.source}" has records that were not mirrored`, error)
-
-/** Without a failover, records that others have written to a copy are not stranded: they stay where they are read. */
-const readRetireFindings = (config: ResolvedConfig, flow: ResolvedFlow): Effect.Effect<ReadonlyArray<Finding>> =>
-  Effect.match(
-    Effect.scoped(Effect.flatMap(openSession({ config, flow }), (session) => readReadiness(session.reader))),
-    {
-      onSuccess: ({ findings, snapshot }) =>
-        snapshot.records.size === 0 ? [] : [...omitIfFailoverDisabled(flow, findings), ...findUnpromoted(snapshot)],
-      onFailure: (error) => [toUncheckedRecords(flow, error)]
-    }
-  )
-
-/** Only stranded records can stop `retire`. It takes no `--allow`. */
-const judgeForRetire = (findings: ReadonlyArray<Finding>, mayStop: boolean): ReadonlyArray<JudgedFinding> =>
-  findings.map((one) => ({
-    ...one,
-    allow: null,
-    outcome: mayStop && CATALOG[one.code].kind === "stranded" ? "stops" : "reported"
-  }))
+const reportUnknownProcesses = (config: ResolvedConfig, flow: ResolvedFlow): Finding => {
+  const reason = `the mirror lacks DESCRIBE on group ${leaderGroupId(flow.name)} on "${flow.target}"`
+  return reportUnchecked(config.path, flow, `whether flow ${flow.name} is running`, reason)
+}
 
 export interface RetireRequest {
   readonly command: "retire"
@@ -77,7 +64,7 @@ export interface RetireRequest {
   readonly flow: string | null
   /** False: only list what would be deleted. */
   readonly yes: boolean
-  /** Delete although records are stranded. */
+  /** Delete although records are stranded, or a check could not be made. */
   readonly force?: boolean
 }
 
@@ -96,11 +83,12 @@ export interface RetireReport {
 
 const planInFlow = Effect.fnUntraced(function*(config: ResolvedConfig, flow: ResolvedFlow) {
   const session = yield* openTargetSession({ config, flow, offersWayBack: true })
-  const { sourceError, ...plan } = yield* planRetirement(session.reader)
-  const findings = sourceError === null
-    ? yield* readRetireFindings(config, flow)
-    : [toUncheckedRecords(flow, sourceError)]
-  return { ...plan, findings }
+  const { records, sourceError, ...plan } = yield* planRetirement(session.reader)
+  const toFailure = (error: Error) => Effect.succeed(toFailedCheck({ config, flow }, records, error))
+  const left = yield* sourceError === null
+    ? Effect.catch(checkRecords(config, flow), toFailure)
+    : toFailure(sourceError)
+  return { ...plan, flow, left }
 })
 
 const isTargetDown = (error: unknown): boolean =>
@@ -119,7 +107,15 @@ const planWithoutTarget = Effect.fnUntraced(function*(config: ResolvedConfig, fl
     return yield* refuseEnabled(config, flow, `"${flow.target}" cannot be reached and the flow is enabled`)
   }
   const plan = yield* planSourceRetirement(config, flow, outage)
-  return { ...plan, fence: Effect.void, findings: [], hasReverseFlow: false, writeBlocks: [] }
+  return {
+    ...plan,
+    flow,
+    fence: Effect.void,
+    left: NOTHING_LEFT,
+    mayBeRunning: false,
+    hasReverseFlow: false,
+    writeBlocks: []
+  }
 })
 
 const retire = Effect.fnUntraced(
@@ -139,10 +135,10 @@ const retire = Effect.fnUntraced(
     )
     const [, reverse] = own.hasReverseFlow ? listDirections(flow) : []
     const plans = reverse === undefined ? [own] : [yield* planInFlow(config, reverse), own]
-    const findingDetails = judgeForRetire(
-      plans.flatMap(({ findings }) => findings),
-      flow.control.isFailoverStrict && !force
-    )
+    const findingDetails = plans.flatMap((plan) => [
+      ...plan.mayBeRunning ? [judge(!force)(reportUnknownProcesses(config, plan.flow))] : [],
+      ...judgeForRetire(plan.left, flow.control.isFailoverStrict && !force)
+    ])
     const deleted = yes && findingDetails.every(({ outcome }) => outcome !== "stops")
     for (const { deletions, fence } of deleted ? plans : []) {
       yield* fence

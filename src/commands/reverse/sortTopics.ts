@@ -54,7 +54,8 @@ export const reportIrreversible = (
 /** The other flow may have lost its source, and then never runs again. */
 export const reportOtherWriter = (topic: string, writer: string): Finding => {
   const retire = {
-    text: `If flow ${writer} will not run again, run onceover retire with its file, and repeat this command`
+    text:
+      `If flow ${writer} will not run again, run onceover retire with its file, with --force if its source is gone, and repeat this command`
   }
   const promote = {
     text:

@@ -1,9 +1,9 @@
 /** Runs the failover check once, for `check`, `plan` and `retire`. The flow need not be running. */
-import { Effect } from "effect"
+import { Effect, Result } from "effect"
 import type { Cluster } from "../../kafka/wire/cluster.ts"
 import type { FlowReader } from "../../checks/failover/reader.ts"
 import { makeReadinessCheck, passNoGroups } from "../../checks/failover/readiness.ts"
-import { observe, requireKnown, toKnown } from "../../flow/findings/observed.ts"
+import { requireKnown, toKnown } from "../../flow/findings/observed.ts"
 import { inStep } from "../progress.ts"
 import { openFlow } from "./offsets/openFlow.ts"
 import { makeGroupPass } from "../../sync/groups/groupPass.ts"
@@ -18,11 +18,12 @@ const checkOnce = Effect.fnUntraced(function*(reader: FlowReader) {
   const check = (passGroups: FlowReader["passGroups"], translator: Translator | null = null) =>
     makeReadinessCheck({ ...reader, passGroups }, translator, ledger)
   const hasRun = (yield* reader.controlLog.read).size > 0
-  if (!hasRun) return yield* check(passNoGroups)
-  const opened = yield* observe(openFlow(reader.config, reader.flow))
-  return yield* opened.isKnown
-    ? check(makeGroupPass(opened.value), opened.value.translator)
-    : check(() => Effect.fail(new Unavailable({ what: opened.reason })))
+  if (!hasRun) return { ...yield* check(passNoGroups), opened: null }
+  const opened = yield* Effect.result(openFlow(reader.config, reader.flow))
+  const readiness = yield* Result.isSuccess(opened)
+    ? check(makeGroupPass(opened.success), opened.success.translator)
+    : check(() => Effect.fail(new Unavailable({ what: opened.failure.message })))
+  return { ...readiness, opened: Result.map(opened, ({ translator }) => translator) }
 })
 
 /** Without the groups, every topic would seem to have no readers. They can be listed even if their offsets cannot be translated. */
@@ -34,7 +35,7 @@ const withGroups = Effect.fnUntraced(function*(reader: FlowReader, source: Clust
 })
 
 export const readReadiness = Effect.fnUntraced(function*(reader: FlowReader, { needsGroups = false } = {}) {
-  const { findings, snapshot } = yield* checkOnce(reader)
+  const { findings, opened, snapshot } = yield* checkOnce(reader)
   const { source } = yield* requireKnown(reader.clusters)
-  return { findings, snapshot: needsGroups ? yield* withGroups(reader, source, snapshot) : snapshot }
+  return { findings, opened, snapshot: needsGroups ? yield* withGroups(reader, source, snapshot) : snapshot }
 }, inStep("comparing the topics, groups and ACLs"))

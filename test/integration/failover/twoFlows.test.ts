@@ -205,8 +205,8 @@ describe("a failover with two flows", () => {
       // The forward flow has mirrored another cluster, so it takes the new east only with the operator's consent.
       const refused = await runOnceover({ config: both, args: ["run", "--until-caught-up"] })
       assert.strictEqual(refused.code, 1, refused.output)
-      assert.include(refused.output, `--flow ${flows.forth.name} --yes`)
-      await command(`retire --flow ${flows.forth.name} --yes`, both)
+      assert.include(refused.output, `--flow ${flows.forth.name} --yes --force`)
+      await command(`retire --flow ${flows.forth.name} --yes --force`, both)
       await command("run --until-caught-up", both)
       const counts = [await counted(east, saved), await counted(east, back), await counted(west, copy)]
       assert.deepStrictEqual(counts, [kept.length, 40, kept.length + 10])

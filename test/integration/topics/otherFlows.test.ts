@@ -121,7 +121,7 @@ it("after the primary was replaced, a new flow moves the topic back and is rever
     await produce(east, topic, "b")
     await run(config, "reverse")
     await untilHolds(west, topic, "a:0,b:0")
-    assert.notInclude(await run(makeFile(east, old), "retire --yes"), "records-past-cut")
+    assert.notInclude(await run(makeFile(east, old), "retire --yes --force"), "records-past-cut")
     // The controller confirms a deletion before the brokers have learned of it.
     const controlTopic = controlTopicName(String(old["name"]))
     await until(async () => !(await listTopics(west)).has(controlTopic), { what: "the control topic to be deleted" })

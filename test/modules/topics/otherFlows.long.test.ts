@@ -200,7 +200,10 @@ describe("a flow whose source was replaced by an empty cluster", () => {
         yield* run("reverse")
         yield* until(() => west.read("orders") === "abcd")
         yield* configure(OLD)
-        assert.notInclude(listCodes(yield* run("retire --yes")), "records-past-cut")
+        // The address could also be a wrong one, and the earlier cluster may have stranded records.
+        assert.isFalse((yield* run("retire --yes", 1)).json.deleted)
+        const { json } = yield* run("retire --yes --force")
+        assert.notInclude(listCodes({ findings: json.findingDetails }), "records-past-cut")
         assert.isFalse(west.has(controlTopic("old")))
       })
   )
@@ -211,9 +214,9 @@ describe("a flow whose source was replaced by an empty cluster", () => {
       Effect.gen(function*() {
         const { configure, run, until, west } = yield* makeWorld(false)
         const { remedies } = (yield* run("reverse", 1)).find("topic-irreversible", "orders")
-        assert.match(remedies[0]!.text, /flow old .* retire/)
+        assert.match(remedies[0]!.text, /flow old .* retire .*--force/)
         yield* configure(OLD)
-        yield* run("retire --yes")
+        yield* run("retire --yes --force")
         yield* configure(NEW)
         yield* run("reverse")
         yield* until(() => west.read("orders") === "abcd")

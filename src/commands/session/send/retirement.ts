@@ -23,6 +23,7 @@ import type { CommandWords } from "../../../flow/findings/commandText.ts"
 import { toClusterAddress } from "../../../flow/findings/adminCommand.ts"
 import type { ControlRecords } from "../../../flow/control/recordKind.ts"
 import { findOtherSource } from "../../../topics/sourceCluster.ts"
+import { hasSelectionMoved, listClosedTopics } from "../../../flow/state/directions.ts"
 import { listInternalTopics } from "../../../offsets/internalTopics.ts"
 
 // The write blocks that outlive a retired flow. They still protect the standby, so the operator decides when they go.
@@ -70,15 +71,18 @@ const planGroup = (cluster: Cluster, name: string) =>
       group === null ? [] : [{ kind: "group", name, cluster: cluster.name, run: deleteGroup(cluster, name) }]
   )
 
-const planSource = Effect.fnUntraced(function*({ config, controlLog, flow, target }: FlowReader) {
+const planSource = Effect.fnUntraced(function*({ config, flow, target }: FlowReader, records: ControlRecords) {
   const source = yield* (yield* OpenCluster)(flow.source, sourceSettings(config, flow))
   const clusters = { sourceId: yield* source.clusterId, target }
   // Another cluster's group of that name is not the flow's.
-  if ((yield* findOtherSource({ config, flow, clusters }, yield* controlLog.read)) !== null) {
+  if ((yield* findOtherSource({ config, flow, clusters }, records)) !== null) {
     return { hasReverseFlow: false, isActive: false, deletions: [] }
   }
-  const hasReverseFlow = (yield* source.retrying(source.allTopics))
-    .some(({ name }) => name === controlTopicName(oppositeOf(flow).name))
+  const reverseTopic = controlTopicName(oppositeOf(flow).name)
+  // A listing omits a topic that is denied, but a flow that was never reversed needs no ACL for that one.
+  const hasReverseFlow = listClosedTopics(records).length > 0 || hasSelectionMoved(records)
+    ? (yield* findTopic(source, reverseTopic)) !== undefined
+    : (yield* source.retrying(source.allTopics)).some(({ name }) => name === reverseTopic)
   return {
     hasReverseFlow,
     isActive: yield* hasActiveMembers(source, flow.groupId),
@@ -115,8 +119,9 @@ export const planRetirement = Effect.fnUntraced(function*(reader: FlowReader) {
   const { config, flow, target } = reader
   const processes = yield* listProcesses(target, flow.name)
   if (processes !== null && processes.length > 0) return yield* stillRunning(nameProcesses(processes))
+  const records = yield* reader.controlLog.read
   // After a disaster the source never returns, so the target's part must not depend on it.
-  const source = yield* Effect.result(planSource(reader))
+  const source = yield* Effect.result(planSource(reader, records))
   const problems: Array<string> = []
   if (source._tag === "Failure") {
     if (processes === null) return yield* Effect.fail(source.failure)
@@ -128,11 +133,13 @@ export const planRetirement = Effect.fnUntraced(function*(reader: FlowReader) {
   ]
   const hasReverseFlow = source._tag === "Success" && source.success.hasReverseFlow
   const sourceError = source._tag === "Success" ? null : source.failure
-  const writeBlocks = listRemainingBlocks(config, flow, yield* reader.controlLog.read)
+  const writeBlocks = listRemainingBlocks(config, flow, records)
   return {
     deletions,
     writeBlocks,
+    records,
     sourceError,
+    mayBeRunning: processes === null,
     problems,
     hasReverseFlow,
     fence: retireTransactionalIds(target, flow.name)
