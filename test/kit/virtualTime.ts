@@ -18,9 +18,10 @@ const LIMIT_MS = 900_000
 /** `vi.dynamicImportSettled` takes a real millisecond even if no module is loading, which is too long for every step. */
 const isImporting = (): boolean => globalThis.__vitest_worker__.resolvingModules.size > 0
 
-export const inVirtualTime = async (test: Test): Promise<void> => {
+/** Fails the test if it has not ended after `limitMs` of virtual time. */
+export const inVirtualTime = async (test: Test, limitMs = LIMIT_MS): Promise<void> => {
   const loop = new Loop()
-  const deadlineMs = loop.nowMs + LIMIT_MS
+  const deadlineMs = loop.nowMs + limitMs
   const clusters = new Map()
   virtualNetwork.clusters = clusters
   const fiber = Effect.scoped(test).pipe(
