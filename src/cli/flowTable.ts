@@ -1,6 +1,6 @@
 /** Renders the table with which `status` opens if a service has many flows. Its rows and their order are the status page's. */
 import { listRows } from "../metrics/page/flowRows.js"
-import { findMainCause, findState, findTrouble } from "../metrics/page/overall.js"
+import { describeUnprotected, findMainCause, findState, findTrouble } from "../metrics/page/overall.js"
 import type { FlowStatus } from "../metrics/status.ts"
 import { listFirst } from "../util/text.ts"
 import { describeRest, type Detail, takeShown } from "./detail.ts"
@@ -24,13 +24,14 @@ export const renderFlowTable = (
   ].join("\n")
 }
 
-/** One sentence for the flows that need attention, and one for the sites that are offline. */
+/** One sentence each for the flows that need attention, the primaries without a standby, and the sites that are offline. */
 export const announceFlows = (flows: ReadonlyArray<FlowStatus>): ReadonlyArray<string> => {
   const troubled = flows.filter((flow) => findTrouble(flow) !== undefined).length
   const main = findMainCause(flows)
   const worst = main === undefined || main.isOffline === true ? "" : ` The worst cause: ${main.headline}.`
   const sites = [...new Set(flows.flatMap(({ offline }) => offline === undefined ? [] : `"${offline.cluster}"`))]
   const running = flows.filter((flow) => findState(flow).state === "running").length
+  const unprotected = describeUnprotected(flows)
   const count = (n: number, one: string, several: string) => `${n} of ${flows.length} flows ${n === 1 ? one : several}`
   return [
     troubled > 0
@@ -38,6 +39,7 @@ export const announceFlows = (flows: ReadonlyArray<FlowStatus>): ReadonlyArray<s
       : running === flows.length
       ? "Every flow is running."
       : `${count(running, "is", "are")} running.`,
+    ...unprotected === null ? [] : [`After a failover, ${unprotected}.`],
     ...sites.length === 0 ? [] : [`${listFirst(sites)} ${sites.length === 1 ? "is" : "are"} offline.`]
   ]
 }

@@ -6,8 +6,7 @@ import { parseListen } from "../config/setting.ts"
 import type { ResolvedConfig } from "../config/types.ts"
 import type { FlowStopped } from "../flow/errors.ts"
 import type { HostPort } from "../kafka/wire/settings.ts"
-import { isFlowUnchanged } from "../service/reload.ts"
-import { plainError } from "../util/plainError.ts"
+import { isFlowUnchanged, ReloadRejected } from "../service/reload.ts"
 import { type Options, parseFile } from "./arguments.ts"
 import { type CommandIo, defineCommand, EXIT_OK, reportFailure } from "./command.ts"
 import { takeOver } from "./importMm2Command.ts"
@@ -39,32 +38,33 @@ const load = async () => ({
 
 type RunCode = Awaited<ReturnType<typeof load>>
 
-/** The changed file cannot be applied, so the running configuration stays. */
-class ReloadRefused extends plainError("ReloadRefused") {}
-
 /** As at startup, a new or changed flow of a MirrorMaker 2 file must resume where MirrorMaker 2 stopped. */
 const importOffsetsOfChangedFlows = Effect.fnUntraced(
   function*(
     { importMm2Offsets }: RunCode,
     before: ResolvedConfig,
     next: ResolvedConfig
-  ): Effect.fn.Return<void, FlowStopped | ReloadRefused> {
+  ): Effect.fn.Return<void, FlowStopped | ReloadRejected> {
     const flows = next.flows.filter(({ enabled, name }) => enabled && !isFlowUnchanged(before, next, name))
     const stores = flows.length === 0 ? [] : yield* readOffsetStores(next.path, next.flows)
     if (stores.length === 0) return
     const { deferred: [failed] } = yield* importMm2Offsets({ ...next, flows }, stores)
-    if (failed !== undefined) return yield* new ReloadRefused({ what: `flow ${failed.flow}: ${failed.error.message}` })
+    if (failed !== undefined) return yield* new ReloadRejected({ what: `flow ${failed.flow}: ${failed.error.message}` })
   }
 )
 
-/** Waits for a request to reload, and returns the new configuration. A file that cannot be used is logged, and the service never sees it. */
-const makeReloader = (code: RunCode, initial: ResolvedConfig, io: CommandIo): Effect.Effect<ResolvedConfig> => {
+/** Waits for a request to reload, and returns the new configuration. */
+const makeReloader = (
+  code: RunCode,
+  initial: ResolvedConfig,
+  io: CommandIo
+): Effect.Effect<ResolvedConfig, ReloadRejected> => {
   let current = initial
   let shutdownTimeoutMs = initial.shutdownTimeoutMs
   const reload = Effect.gen(function*() {
     const next = yield* Effect.mapError(
       loadConfig(initial.path, io.env),
-      ({ lines }) => new ReloadRefused({ what: lines.join("\n") })
+      ({ lines }) => new ReloadRejected({ what: lines.join("\n") })
     )
     yield* importOffsetsOfChangedFlows(code, current, next)
     for (const warning of next.warnings) yield* Effect.logWarning(warning)
@@ -74,15 +74,10 @@ const makeReloader = (code: RunCode, initial: ResolvedConfig, io: CommandIo): Ef
     current = next
     return next
   })
-  return Effect.gen(function*() {
-    while (true) {
-      yield* io.awaitReload ?? Effect.never
-      const loaded = yield* Effect.result(reload)
-      if (loaded._tag === "Success") return loaded.success
-      for (const line of loaded.failure.message.split("\n")) yield* Effect.logError(line)
-      yield* Effect.logError(`could not reload ${initial.path}; the previous configuration keeps running`)
-    }
-  })
+  return Effect.andThen(
+    io.awaitReload ?? Effect.never,
+    Effect.mapError(reload, ({ message }) => new ReloadRejected({ what: message }))
+  )
 }
 
 const OUTAGE_ADVICE = "To stay up until the cluster can be reached, add --wait-for-clusters"

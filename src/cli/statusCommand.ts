@@ -406,7 +406,7 @@ const renderFlow = (flow: FlowStatus, detail: Detail, wallMs: number, isFirst: b
 
 /** One sentence for each flow that does not simply run, the worst first. */
 const makeHeadlines = (flows: ReadonlyArray<FlowStatus>): ReadonlyArray<string> => {
-  const lines = flows.flatMap(({ name, state, summary }) => announceFlow(name, state, summary))
+  const lines = flows.flatMap(announceFlow)
   return lines.length === 0 ? ["Every flow is running."] : lines
 }
 
@@ -418,7 +418,8 @@ export const renderStatus = (document: StatusDocument, detail: Detail = "full"):
   const wallMs = Date.parse(startedAt) + uptimeSeconds * 1000
   const flows = document.flows.map((flow) => escapeStrings({ ...flow })).toSorted(compareFlows)
   const hasTable = flows.length > MAX_UNTABULATED
-  const detailed = hasTable && detail !== "full" ? flows.filter(findTrouble).slice(0, 1) : flows
+  const notable = flows.filter((flow) => findTrouble(flow) !== undefined || flow.summary.lacksStandby === true)
+  const detailed = hasTable && detail !== "full" ? notable.slice(0, 1) : flows
   const top = [
     ...hasTable ? announceFlows(flows) : makeHeadlines(flows),
     escapeStrings(`${service.name} ${service.version}, up for ${number(uptimeSeconds)} s`)

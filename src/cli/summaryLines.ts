@@ -1,6 +1,8 @@
 /** Renders the first screen of `status`: the verdict, what a failover would lose, one line for each cause, and then their remedies. */
 import { findDefinition } from "../catalog/catalog.ts"
 import type { AdviceStatus, RemedyLine } from "../metrics/failoverStatus.ts"
+import { describeUnprotected } from "../metrics/page/overall.js"
+import type { FlowStatus } from "../metrics/status.ts"
 import type { AnswerStatus, CauseStatus, SummaryStatus } from "../metrics/summaryStatus.ts"
 import { pluralize } from "../util/plural.ts"
 import { formatMoment } from "../util/text.ts"
@@ -88,9 +90,12 @@ export const renderSymptoms = ({ causes }: SummaryStatus, detail: Detail): Reado
   )
 
 /** One sentence, or none if the flow runs and needs no attention. */
-export const announceFlow = (name: string, state: string, summary: SummaryStatus): ReadonlyArray<string> => {
+export const announceFlow = (flow: FlowStatus): ReadonlyArray<string> => {
+  const { name, state, summary } = flow
   const { causes: [worst, ...others], isPromoted } = summary
   if (worst === undefined && state !== "running") return [`Flow ${name} is ${state}.`]
+  const unprotected = describeUnprotected([flow])
+  if (worst === undefined && unprotected !== null) return [`Flow ${name} has failed over, and ${unprotected}.`]
   if (worst === undefined) return isPromoted ? [`Flow ${name} has failed over.`] : []
   if (worst.isOffline === true && others.length === 0) return [`Flow ${name} waits: ${worst.headline}.`]
   const rest = others.length === 0 ? "" : `; and ${pluralize(others.length, "more cause")}`

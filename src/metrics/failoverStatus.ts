@@ -45,6 +45,8 @@ export const FindingCause = Schema.Struct({
   hasExtraPartitions: Schema.optionalKey(Schema.Boolean),
   /** When the source last showed the topic or group to the mirror, in ISO 8601. */
   lastSeenAt: Schema.optionalKey(Schema.String),
+  /** How many of the finding's records an operator has left out with `skip`. */
+  skipped: Schema.optionalKey(Schema.Number),
   /** The task whose own problem explains this one. */
   task: Schema.optionalKey(Schema.String),
   /** The first topic in which a group has the problem. */

@@ -22,6 +22,7 @@ export const PAGE_POLICY = [
 const SCRIPTS = [
   "main.js",
   "overall.js",
+  "outdated.js",
   "flow.js",
   "flowRows.js",
   "flowTable.js",

@@ -45,6 +45,8 @@ export const SummaryStatus = Schema.Struct({
   nextSteps: AdviceStatus.fields.remedyLines,
   /** Every topic has failed over. */
   isPromoted: Schema.Boolean,
+  /** It has failed over, and no flow of this process mirrors the new primary's topics. That is no cause, because a move ends so. */
+  lacksStandby: Schema.optionalKey(Schema.Boolean),
   /** The findings that need no attention, the largest first, without their remedies. Absent if there are none. */
   warnings: Schema.optionalKey(Schema.Array(AdviceStatus)),
   /** The notes of the failover check, one for each cause. Absent if there are none. */

@@ -1,5 +1,5 @@
 /**
- * Decides which flows a new configuration affects.
+ * Decides which flows a new configuration affects, and reports one that is rejected.
  *
  * A running flow sees the other flows of the latest file, and applies them at its next record, refresh or sync. So it restarts only
  * if its own settings, modules or clusters have changed, or if the loops of its own topics have, which some guards check only at the start.
@@ -7,8 +7,38 @@
 import { isDeepStrictEqual } from "node:util"
 import { isSameCluster } from "../config/sameCluster.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
+import { aboutFlow, makeFinding } from "../flow/findings/finding.ts"
+import { inOrder } from "../flow/findings/remedy.ts"
+import { makeCommand } from "../flow/findings/commandText.ts"
+import { NOT_LOGGED, type ProblemOwner } from "../flow/status/problems.ts"
 import { listModules } from "../mirror/transforms/moduleVersions.ts"
 import { isInnerHopOfRing, loopsBack } from "../topics/topology.ts"
+import { plainError } from "../util/plainError.ts"
+import { listFirst } from "../util/text.ts"
+import type { FlowHandle } from "./flowHandle.ts"
+
+/** The changed file cannot be applied, so the running configuration stays. Its message has a line for each reason. */
+export class ReloadRejected extends plainError("ReloadRejected") {}
+
+/** The service logs the reasons once, and not for each flow. */
+const RELOAD: ProblemOwner = { name: "reload", chooseLevel: NOT_LOGGED }
+
+/** Shows the result of a reload in the status of the file's flows. `reasons` is empty if the file was applied. */
+export const reportReload = (
+  handles: ReadonlyArray<FlowHandle>,
+  path: string,
+  reasons: ReadonlyArray<string>
+): void => {
+  const message = listFirst(reasons, 3, "; ")
+  const remedies = inOrder(
+    { text: `Correct ${path}, or undo the change. To test it`, command: makeCommand("check", path, {}) },
+    { text: "Then send this process SIGHUP again" }
+  )
+  for (const { flow, state } of handles.filter((one) => one.flow.reverses === undefined)) {
+    const finding = makeFinding("reload-rejected", aboutFlow(flow.name), message, { remedies })
+    state.problems.report(RELOAD, reasons.length === 0 ? [] : [finding])
+  }
+}
 
 /** The configuration for one run of a flow. Its flows and clusters are always those of the latest file. */
 export const followFile = (getLatest: () => ResolvedConfig): ResolvedConfig => ({

@@ -31,7 +31,7 @@ import type { FlowHandle } from "./flowHandle.ts"
 import { hasNoFlowStarted, type Supervised, superviseFlow, type Supervision } from "./flowSupervisor.ts"
 import { showLastKnownState } from "./lastKnownState.ts"
 import { releaseIdleMemory } from "./idleMemory.ts"
-import { findStartupOnlyChanges, followFile, isFlowUnchanged } from "./reload.ts"
+import { findStartupOnlyChanges, followFile, isFlowUnchanged, ReloadRejected, reportReload } from "./reload.ts"
 import { FlowState } from "../flow/status/flowState.ts"
 import { sampleFlows } from "../flow/status/statusDocument.ts"
 import { checkConditions, reportStatus } from "./summary/report.ts"
@@ -54,7 +54,7 @@ export interface ServiceOptions {
   /** Runs only the given flows, also if topics were reversed. */
   readonly withoutReverseFlows?: boolean
   /** Waits for the next configuration, which then replaces the running one. Ignored under `untilCaughtUp`. */
-  readonly nextConfig?: Effect.Effect<ResolvedConfig>
+  readonly nextConfig?: Effect.Effect<ResolvedConfig, ReloadRejected>
 }
 
 /** Runs a flow until it is stopped or fails. Tests pass their own. */
@@ -220,8 +220,9 @@ const serveStatus = Effect.fnUntraced(
       reportStatus(handles(), { config: running.config, version: VERSION, startedAtMs, wallMs })
     const status = Effect.map(Clock.currentTimeMillis, report)
     const check = Effect.map(Clock.currentTimeMillis, (wallMs) => {
-      checkTransforms(handles(), running.config.path)
-      for (const handle of handles()) checkConditions(handle, running.config, wallMs)
+      const all = handles()
+      checkTransforms(all, running.config.path)
+      for (const handle of all) checkConditions(handle, all, running.config, wallMs)
     })
     yield* Effect.forkScoped(Effect.forever(Effect.delay(check, CONDITIONS_INTERVAL_MS)))
     if (http !== null) {
@@ -354,9 +355,8 @@ const reload = Effect.fnUntraced(
   function*(running: Running, next: ResolvedConfig, start: StartFlow) {
     const { config, flows } = running
     const enabled = next.flows.filter((flow) => flow.enabled)
-    if (enabled.length === 0) {
-      return yield* Effect.logError(`${next.path}: no flow is enabled; the previous configuration keeps running`)
-    }
+    if (enabled.length === 0) return yield* new ReloadRejected({ what: `${next.path}: no flow is enabled` })
+    reportReload(flows.map(({ handle }) => handle), next.path, [])
     inheritIdentities(config, next)
     // A reverse flow stops and starts with its flow.
     const needsRestart = ({ handle: { flow, state } }: StartedFlow): boolean =>
@@ -404,17 +404,31 @@ const awaitLast = (running: Running): Effect.Effect<void> =>
     return Effect.flatMap(awaitAll(flows), () => running.flows === flows ? Effect.void : awaitLast(running))
   })
 
+const rejectReload = Effect.fnUntraced(function*({ config, flows }: Running, { message }: ReloadRejected) {
+  const reasons = message.split("\n")
+  reportReload(flows.map(({ handle }) => handle), config.path, reasons)
+  for (const reason of reasons) yield* Effect.logError(reason)
+  yield* Effect.logError(`could not reload ${config.path}; the previous configuration keeps running`)
+})
+
 /** Applies each new configuration until every flow has ended. */
 const followReloads = Effect.fnUntraced(function*(running: Running, options: ServiceOptions, start: StartFlow) {
   const initial = running.config
-  while (true) {
-    const next = yield* Effect.raceFirst(Effect.as(awaitLast(running), null), options.nextConfig ?? Effect.never)
-    if (next === null) return
+  const nextResult = Effect.result(options.nextConfig ?? Effect.never)
+  const apply = Effect.fnUntraced(function*(next: ResolvedConfig) {
     for (const key of findStartupOnlyChanges(initial, next)) {
       yield* Effect.logWarning(
         `${next.path}: the settings under ${key} have changed; restart the process to apply them`
       )
     }
     yield* reload(running, next, start)
+  })
+  while (true) {
+    const loaded = yield* Effect.raceFirst(Effect.as(awaitLast(running), null), nextResult)
+    if (loaded === null) return
+    yield* Effect.fromResult(loaded).pipe(
+      Effect.flatMap(apply),
+      Effect.catch((rejection) => rejectReload(running, rejection))
+    )
   }
 })

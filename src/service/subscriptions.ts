@@ -2,12 +2,14 @@
  * Determines which topics the lanes read, and adds new and resumed topics to the subscriptions of running lanes. A pause instead
  * ends the lanes (laneSupervisor.ts), and a replay restarts the flow.
  */
-import { Deferred, Effect, FiberSet } from "effect"
-import { readCommands, selectPermitted } from "../flow/state/flowCommands.ts"
+import { Clock, Deferred, Effect, FiberSet } from "effect"
+import { type FlowCommands, readCommands, selectPermitted } from "../flow/state/flowCommands.ts"
 import { listPausedReplays } from "../flow/state/replays.ts"
 import { toTopicState } from "../flow/state/topicStates.ts"
 import { RestartRequested } from "../flow/errors.ts"
 import { TOPIC_STATES, type TopicState } from "../metrics/status.ts"
+import { listSourcePartitions, type MirroredTopic } from "../topics/selectTopics.ts"
+import { subtract } from "../util/offsetRanges.ts"
 import { listFirst } from "../util/text.ts"
 import type { LaneSourceError } from "./laneSource.ts"
 import { Control, Flow, GapCheck, Topics } from "./services.ts"
@@ -79,6 +81,14 @@ export const listStateChanges = (before: StatesByTopic, now: StatesByTopic): Rea
     .filter(({ names }) => names.length > 0)
 }
 
+/** The partitions that `now` resumes, or in which it skips another record. */
+const listContinued = (before: FlowCommands, now: FlowCommands, topics: ReadonlyArray<MirroredTopic>) =>
+  topics.flatMap((topic) => {
+    if (now.may("records", topic.source) && !before.may("records", topic.source)) return listSourcePartitions(topic)
+    if (now.skipCount <= before.skipCount) return []
+    return listSourcePartitions(topic).filter((at) => subtract(now.skippedIn(at), before.skippedIn(at)).length > 0)
+  })
+
 const STATE_TEXT: Readonly<Record<TopicState, string>> = {
   mirroring: "resumed",
   paused: "paused until onceover resume",
@@ -94,12 +104,18 @@ export const watchTopicStates = Effect.gen(function*() {
   const { checkGaps } = yield* GapCheck
   const updates = yield* FiberSet.make<void, LaneSourceError>()
   let before: StatesByTopic = new Map()
+  let earlierCommands = follower.commands
   while (true) {
     // A topic that appears while the whole flow is paused is paused without a command.
     const nextChange = Effect.raceFirst(follower.changed.next, topics.changed.next)
     yield* restartForReplay
-    const now = new Map(topics.names.map((topic) => [topic, toTopicState(follower.commands.stateOf(topic))]))
+    const wallMs = yield* Clock.currentTimeMillis
+    const { commands } = follower
+    for (const at of listContinued(earlierCommands, commands, topics.list)) state.markContinued(at, wallMs)
+    earlierCommands = commands
+    const now = new Map(topics.names.map((topic) => [topic, toTopicState(commands.stateOf(topic))]))
     state.topicStates = now
+    state.isPausedByDefault = commands.defaultState === "paused"
     metrics.topicStates([...now].map(([topic, topicState]) => ({ topic: topics.targetOf(topic), state: topicState })))
     const changes = listStateChanges(before, now)
     for (const { entered, names } of changes) {

@@ -70,6 +70,14 @@ export const RUNNING_FINDINGS = {
     headline: ({ countAs, names }) => `${countAs("topic is", "topics are")} paused${names}`,
     about: "Nothing is mirrored from a topic until you run `resume`."
   },
+  "reload-rejected": {
+    ...RUNNING,
+    severity: "risk",
+    follows: [],
+    headline: () => "the changed file was rejected, and the previous configuration keeps running",
+    about:
+      "The process got SIGHUP, and could not apply its file. None of the changes is active, and a restart may fail. Correct the file or undo the change, and send SIGHUP again. Only the status of that process shows this."
+  },
   "flow-lagging": {
     ...RUNNING,
     severity: "risk",

@@ -43,7 +43,11 @@ const reportLeftOut = ({ file, flow }: TopicSnapshot, topic: string, partitions:
   const remedies = deadLettered > 0
     ? [{ text: "To mirror the dead-lettered ones once their cause is fixed", command }]
     : []
-  return makeFinding("records-left-out", aboutTopic(topic), message, { records, remedies })
+  return makeFinding("records-left-out", aboutTopic(topic), message, {
+    records,
+    remedies,
+    ...skipped > 0 && { cause: { skipped } }
+  })
 }
 
 export const assessLeftOut = (snapshot: TopicSnapshot, all: ReadonlyArray<LeftOutRecords>): ReadonlyArray<Finding> =>

@@ -63,6 +63,8 @@ export interface PartitionState extends TopicPartition {
   latencySeconds: number | null
   /** The source offsets of the records that blocked the partition because a transform or the target rejected them, until the group has passed them. */
   rejectedOffsets?: RangeSet
+  /** When this process learned of the latest `skip` or `resume` that lets the partition continue. */
+  continuedAtMs?: number
 }
 
 /** A record of a partition on which a transform has failed. */
@@ -140,6 +142,16 @@ const STALE_LAG_MS = 20_000
 export const isLagStale = ({ polledAtMs }: PartitionState, wallMs: number): boolean =>
   polledAtMs !== null && Math.abs(wallMs - polledAtMs) > STALE_LAG_MS
 
+/**
+ * A command takes this long to show in the group's offsets, and in the reports of other processes. The first failover check after
+ * it comes no sooner, so the flow is not ready meanwhile.
+ */
+const COMMAND_DELAY_MS = 10_000
+
+/** Whether what was known of the partition at this time may still be from before its `skip` or `resume`. */
+export const isContinuing = ({ continuedAtMs = -Infinity }: PartitionState, knownAtMs: number): boolean =>
+  knownAtMs < continuedAtMs + COMMAND_DELAY_MS
+
 export class FlowState {
   readonly name: string
   readonly source: string
@@ -156,6 +168,17 @@ export class FlowState {
   skipped = 0
   /** By source topic. */
   topicStates: ReadonlyMap<string, TopicState> = new Map()
+  /** A command has paused the whole flow, which includes the topics that appear later. */
+  isPausedByDefault = false
+  /** The opposite direction runs in this process, and has a promoted topic. */
+  hasPromotedOpposite = false
+  /** Whether to advise `resume` without `--topic`. Only that ends a pause of the whole flow, but it also calls off any promotion. */
+  get needsFullResume(): boolean {
+    return this.isPausedByDefault && !this.hasPromotedTopic && !this.hasPromotedOpposite
+  }
+  get hasPromotedTopic(): boolean {
+    return this.topicStates.values().some((state) => state === "promoted")
+  }
   /** Includes promoted topics. */
   get pausedTopics(): ReadonlyArray<string> {
     return [...this.topicStates].flatMap(([topic, state]) => state === "mirroring" ? [] : [topic])
@@ -388,6 +411,14 @@ export class FlowState {
       partition: at.partition
     })
     this.problems.report(BLOCKED_PARTITIONS, [finding], `${blocker} ${partitionNameOf(at)}`)
+  }
+
+  /** A `skip` or a `resume` has ended the partition's wait. */
+  markContinued(where: TopicPartition, wallMs: number): void {
+    const at = this.partitions.get(partitionNameOf(where))
+    if (at === undefined) return
+    at.continuedAtMs = wallMs
+    at.isLagUntimed = false
   }
 
   /** Marks a partition as blocked by a non-retriable error. */

@@ -22,7 +22,7 @@ const toneOf = (state) =>
     ? "good"
     : state === "blocked" || state === "failed"
     ? "bad"
-    : state === "stopped"
+    : state === "stopped" || state === "promoted"
     ? "idle"
     : "warn"
 

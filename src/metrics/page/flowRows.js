@@ -1,6 +1,6 @@
 /** Determines the rows of the table of flows. It uses no DOM, so `onceover status` shares it. */
 import { count, span } from "./format.js"
-import { compareFlows, findState, findWorstCause, TONES } from "./overall.js"
+import { compareFlows, describeUnprotected, findState, findWorstCause, TONES } from "./overall.js"
 import { search } from "./search.js"
 
 /** @import { Flow } from "./overall.js" */
@@ -38,7 +38,8 @@ const formatLag = ({ offline, partitions, source, state, topics }) => {
 
 /** @param {Flow} flow @param {number} wallMs */
 const toRow = (flow, wallMs) => {
-  const { lagSeconds, name, offline, source, state, summary, target } = flow
+  const { lagSeconds, name, offline, source, summary, target } = flow
+  const { state } = findState(flow)
   const cause = findWorstCause(flow)
   const contactMs = findContact(flow)
   return {
@@ -46,12 +47,12 @@ const toRow = (flow, wallMs) => {
     source,
     target,
     route: `${source} → ${target}`,
-    state: findState(flow).state,
+    state,
     tone: cause !== undefined ? TONES[cause.severity] : state === "running" ? "good" : "idle",
     lag: formatLag(flow),
     age: lagSeconds === null || offline?.cluster === source ? "unknown" : span(lagSeconds),
     contact: contactMs === null ? "unknown" : `${span((wallMs - contactMs) / 1000)} ago`,
-    cause: cause?.headline ?? (summary.isPromoted ? "it has failed over" : "")
+    cause: cause?.headline ?? describeUnprotected([flow]) ?? (summary.isPromoted ? "it has failed over" : "")
   }
 }
 

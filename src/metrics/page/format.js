@@ -56,12 +56,14 @@ export const NO_LATENCY = "–"
 export const hasCurrentLatency = ({ lag, latencySeconds, rate: perSecond }) =>
   perSecond > 0 && (lag !== 0 || (latencySeconds ?? 0) <= MAX_USUAL_LAG_SECONDS)
 
-/** @param {number} ms */
-export const clock = (ms) => new Date(ms).toLocaleTimeString([], { hour12: false })
+/** "12:00:05". Every time on the page is in UTC, like those in the service's messages. @param {number} ms */
+export const clock = (ms) => new Date(ms).toISOString().slice(11, 19)
+
+/** "2026-01-01 12:00:05 UTC" @param {number} ms */
+export const timestamp = (ms) => `${new Date(ms).toISOString().slice(0, 10)} ${clock(ms)} UTC`
 
 /** "2026-01-01 12:00:05 UTC (4 min ago)", as in the service's own sentences. @param {number} ms @param {number} wallMs */
-export const moment = (ms, wallMs) =>
-  `${new Date(ms).toISOString().slice(0, 19).replace("T", " ")} UTC (${span((wallMs - ms) / 1000)} ago)`
+export const moment = (ms, wallMs) => `${timestamp(ms)} (${span((wallMs - ms) / 1000)} ago)`
 
 /**
  * "1 flow", "2 flows".

@@ -2,7 +2,8 @@
 import { byId, element, setAttribute, setChildren, setText } from "./dom.js"
 import { makeFlow } from "./flow.js"
 import { makeFlowTable, readSelection } from "./flowTable.js"
-import { clock, span } from "./format.js"
+import { span, timestamp } from "./format.js"
+import { markOutdated } from "./outdated.js"
 import { compareFlows, describeOverall, findState, MAX_UNTABULATED } from "./overall.js"
 
 /** @import { StatusInput } from "../status.ts" */
@@ -83,12 +84,17 @@ const showConnection = (isResponding) => {
   if (!isResponding && banner.hidden) {
     const message = updatedAtMs === 0
       ? "The service is not responding."
-      : `The service is not responding. Last updated at ${clock(updatedAtMs)}.`
+      : `The service is not responding. Last updated at ${timestamp(updatedAtMs)}.`
     setText(banner, message)
     setText(byId("overall"), "no response")
     setAttribute(byId("overall"), "class", "pill bad")
     document.title = "no response · onceover"
     announce(message)
+    if (latest !== null) {
+      latest = markOutdated(latest)
+      setText(byId("service"), latest.service.version)
+      showFlows(latest)
+    }
   }
   banner.hidden = isResponding
 }
@@ -113,6 +119,11 @@ const poll = async () => {
 }
 document.addEventListener("visibilitychange", () => {
   if (!document.hidden) void refresh()
+})
+// The address selects the open flow, so this link must not change it.
+byId("skip").addEventListener("click", (event) => {
+  event.preventDefault()
+  byId("flows").focus()
 })
 window.addEventListener("hashchange", ({ oldURL }) => {
   if (latest === null || latest.flows.length <= MAX_UNTABULATED) return

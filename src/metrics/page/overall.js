@@ -20,7 +20,7 @@ export const findWorstCause = ({ summary }) => summary.causes.toSorted((a, b) =>
 
 /**
  * The state that the screens show, and its start if that is known. In /status, a flow is "running" while its lanes are, even if a
- * pause or an outage leaves them nothing to do.
+ * pause, a promotion or an outage leaves them nothing to do.
  * @param {Flow} flow
  * @returns {{ readonly state: string, readonly since?: string }}
  */
@@ -29,6 +29,7 @@ export const findState = ({ offline, since, state, summary, topics }) => {
   if (state !== "running") return { state, since }
   const outage = summary.causes.find(({ stopsMirroring }) => stopsMirroring)
   if (outage !== undefined) return { state: "blocked", since: outage.since }
+  if (summary.isPromoted) return { state: "promoted" }
   const states = new Set(topics.map((topic) => topic.state))
   return states.has("paused") ? { state: states.has("mirroring") ? "partly paused" : "paused" } : { state, since }
 }
@@ -58,15 +59,30 @@ export const findMainCause = (flows) => {
   return [...Map.groupBy(worst, ({ headline }) => headline).values()].sort((a, b) => b.length - a.length)[0]?.[0]
 }
 
+/**
+ * Names the new primaries that have no standby, or returns null. A move ends in this state, so it is neither green nor an alarm.
+ * @param {ReadonlyArray<Flow>} flows
+ */
+export const describeUnprotected = (flows) => {
+  const clusters = [...new Set(flows.filter(({ summary }) => summary.lacksStandby).map(({ target }) => target))]
+  if (clusters.length === 0) return null
+  return clusters.length === 1 ? `"${clusters[0]}" has no standby` : `${clusters.length} clusters have no standby`
+}
+
 /** @param {ReadonlyArray<Flow>} flows */
 const describeCalm = (flows) => {
   if (flows.length === 0) return { text: "no flows", tone: "idle" }
   const passing = flows.find(({ state }) => state !== "running")
   if (passing !== undefined) return { text: passing.state, tone: "idle" }
   const running = flows.length === 1 ? "running" : `all ${flows.length} flows running`
-  const text = flows.every(({ summary }) => summary.isPromoted) ? "failed over" : running
+  const promoted = flows.filter(({ summary }) => summary.isPromoted).length
+  const moved = promoted === flows.length ? "failed over" : `${promoted} of ${flows.length} flows failed over`
   const isChecked = flows.every(({ failover }) => failover !== null)
-  return isChecked ? { text, tone: "good" } : { text: `${text}, not checked yet`, tone: "idle" }
+  const state = `${promoted === 0 ? running : moved}${isChecked ? "" : ", not checked yet"}`
+  const unprotected = describeUnprotected(flows)
+  return unprotected === null
+    ? { text: state, tone: isChecked ? "good" : "idle" }
+    : { text: `${state}; ${unprotected}`, tone: "idle" }
 }
 
 /**

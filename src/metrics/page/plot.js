@@ -56,7 +56,7 @@ export const makePlot = ({ kind, of, title, unit, format }) => {
     const value = data.values[n]
     const time = data.times[n]
     if (time === undefined) return "no data yet"
-    return `${clock(time)}: ${value === null || value === undefined ? "unknown" : `${format(value)} ${unit}`}`
+    return `${clock(time)} UTC: ${value === null || value === undefined ? "unknown" : `${format(value)} ${unit}`}`
   }
 
   const render = () => {
@@ -137,7 +137,7 @@ const asTable = (title, of, unit, rows) => {
   const caption = element("caption", { class: "unseen" }, [`${title} of ${of} by the minute, newest first`])
   const head = element("thead", {}, [
     element("tr", {}, [
-      element("th", { scope: "col" }, ["Time"]),
+      element("th", { scope: "col" }, ["Time (UTC)"]),
       element("th", { scope: "col", class: "number" }, [`Mean (${unit})`]),
       element("th", { scope: "col", class: "number" }, [`Highest (${unit})`])
     ])

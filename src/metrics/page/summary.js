@@ -109,7 +109,8 @@ export const makeSummary = () => {
     node,
     show: (/** @type {Flow} */ { isFailoverDisabled = false, summary }, /** @type {number} */ wallMs) => {
       causes.show(summary.causes, wallMs)
-      loss.show(isFailoverDisabled ? "What is not mirrored yet?" : "What would it lose?", summary.loss)
+      const question = summary.isPromoted ? "What is at risk?" : "What would it lose?"
+      loss.show(isFailoverDisabled ? "What is not mirrored yet?" : question, summary.loss)
       failover.show("Would a failover work?", summary.failover)
       setChildren(answers, isFailoverDisabled ? [loss.node] : [failover.node, loss.node])
       steps.show(summary.causes.length === 0 ? summary.nextSteps : [])

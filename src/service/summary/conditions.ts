@@ -6,7 +6,7 @@ import { sum } from "../../util/sum.ts"
 import { formatSpan, listFirst } from "../../util/text.ts"
 import { aboutFlow, aboutTopic, type Finding, makeFinding } from "../../flow/findings/finding.ts"
 import type { FlowEnd } from "../../flow/status/brokerProblems.ts"
-import { type FlowState, isLagStale, type PartitionState } from "../../flow/status/flowState.ts"
+import { isContinuing, type FlowState, isLagStale, type PartitionState } from "../../flow/status/flowState.ts"
 import { NOT_LOGGED, type OpenFinding, type ProblemOwner, selectBlocking } from "../../flow/status/problems.ts"
 import { listReachFindings } from "../../flow/status/reach.ts"
 import { countOf, isFrom, type ReportedFlow, type SummaryFacts } from "./facts.ts"
@@ -47,11 +47,18 @@ export const findWeakerGuarantee = (
 
 export const findPauses = (
   paused: ReadonlyArray<string>,
-  makeCommand: SummaryFacts["makeCommand"]
+  makeCommand: SummaryFacts["makeCommand"],
+  needsFullResume = false
 ): ReadonlyArray<Finding> =>
-  paused.map((topic) => makeFinding("topic-paused", aboutTopic(topic), `nothing is mirrored from ${topic}`, {
-    remedies: [{ text: "To resume mirroring", command: makeCommand("resume", { topic }) }]
-  }))
+  paused.map((topic) => {
+    const remedy = needsFullResume
+      ? {
+        text: "The whole flow was paused, including topics that appear later. To resume it",
+        command: makeCommand("resume")
+      }
+      : { text: "To resume mirroring", command: makeCommand("resume", { topic }) }
+    return makeFinding("topic-paused", aboutTopic(topic), `nothing is mirrored from ${topic}`, { remedies: [remedy] })
+  })
 
 interface LaggingPartition extends TopicPartition {
   readonly lag: number | null
@@ -148,8 +155,9 @@ export const reportConditions = (state: FlowState, makeCommand: SummaryFacts["ma
     ...selectBlocking(state.peers.problems, "partition").map(({ subject }) => subject.name),
     ...behind.filter((at) => state.findBlock(at) !== undefined).map(({ topic }) => topic)
   ])
-  const lagging = behind.filter(({ topic }) =>
-    (topicStates.get(topic) ?? "mirroring") === "mirroring" && !explained.has(topic)
+  const lagging = behind.filter((at) =>
+    (topicStates.get(at.topic) ?? "mirroring") === "mirroring" && !explained.has(at.topic) &&
+    !isContinuing(at, at.polledAtMs ?? wallMs)
   ).map((at) => ({ ...at, lag: (at.lag ?? 0) + at.held }))
   problems.report(WAITS, findWait(state, wallMs))
   problems.report(SIDELINED, listReachFindings(state, state.reach))
@@ -157,7 +165,7 @@ export const reportConditions = (state: FlowState, makeCommand: SummaryFacts["ma
   const isNew = wallMs - state.createdAtMs < MAX_USUAL_LAG_SECONDS * 1000
   const needsProcess = needsAnotherProcess(state, lagging, wallMs)
   problems.report(CONDITIONS, [
-    ...findPauses(paused, makeCommand),
+    ...findPauses(paused, makeCommand, state.needsFullResume),
     ...isNew ? [] : findBacklog(state.name, lagging, throttling, needsProcess),
     ...guarantee.effective === "unknown" ? [] : findWeakerGuarantee(state),
     ...findOverdueTasks(state, wallMs)

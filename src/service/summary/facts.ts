@@ -20,6 +20,10 @@ export interface SummaryFacts {
   readonly isReachedElsewhere: boolean
   /** The opposite direction runs in this process, and has topics. */
   readonly hasActiveOpposite?: boolean
+  /** The flow is promoted, and other flows of this process mirror all of its topics from the new primary. */
+  readonly isMirroredOnward?: boolean
+  /** The flow's settings rule out `reverse`. */
+  readonly isIrreversible?: boolean
   /** This process's instance id, while it has stepped aside. */
   readonly sidelinedAs?: string | undefined
   /** The last lag that the source has reported for each partition that is not promoted. */
@@ -53,6 +57,9 @@ export const isDown = (facts: SummaryFacts, end: FlowEnd): boolean =>
 
 export const isFlowPromoted = ({ topics }: ReportedFlow): boolean =>
   topics.length > 0 && topics.every(({ state }) => state === "promoted")
+
+export const lacksStandby = ({ flow, isMirroredOnward }: SummaryFacts): boolean =>
+  isFlowPromoted(flow) && isMirroredOnward !== true
 
 export const isRunning = ({ state }: ReportedFlow): boolean => state === "running" || state === "blocked"
 

@@ -4,6 +4,7 @@
  * That is the lag (`measureLoss`), or the last known lag if it cannot be polled (`recallLoss`), plus the records that the failover
  * check has found missing on the target (`addAbsences`).
  */
+import type { FailoverStatus } from "../../metrics/failoverStatus.ts"
 import type { AnswerStatus } from "../../metrics/summaryStatus.ts"
 import { sum } from "../../util/sum.ts"
 import { formatMoment, formatSpan, listFirst } from "../../util/text.ts"
@@ -14,6 +15,7 @@ import {
   isIdle,
   isFlowPromoted,
   isRunning,
+  lacksStandby,
   listStranded,
   mirrorsNoTopic,
   type ReportedFlow,
@@ -25,6 +27,8 @@ import { findDefinition } from "../../catalog/catalog.ts"
 import type { FindingDefinition } from "../../catalog/definition.ts"
 import { BLOCKED_TOPICS, TOPIC_REFRESH } from "../../topics/flowTopics.ts"
 import { REPAIR_TASK } from "../../progress/repair/repairs.ts"
+
+type FailoverFinding = FailoverStatus["findings"][number]
 
 const NO_RECORDS = "no records"
 
@@ -163,9 +167,25 @@ const listLeftOutAbsences = (facts: SummaryFacts): ReadonlyArray<Absence> => {
   return [{ phrase: `at least ${countOf(sum(counts), "record")} of ${topics} that the flow has left out`, details: [] }]
 }
 
+/** The operator has decided against these records, so they do not wait. Only a failover would still lose them. */
+const describeSkips = ({ failover }: ReportedFlow): ReadonlyArray<string> => {
+  const findings = failover?.findings.filter(({ cause }) => cause?.skipped !== undefined) ?? []
+  if (findings.length === 0) return []
+  const records = countOf(sum(findings.map(({ cause }) => cause?.skipped ?? 0)), "record")
+  return [`An operator has skipped ${records} of ${listTopics(findings.map(({ subject }) => subject.name))}.`]
+}
+
+const omitSkips = (finding: FailoverFinding): ReadonlyArray<FailoverFinding> => {
+  const { cause, records } = finding
+  if (cause?.skipped === undefined || records === null) return [finding]
+  return records > cause.skipped ? [{ ...finding, records: records - cause.skipped }] : []
+}
+
 const listFoundAbsences = (facts: SummaryFacts): ReadonlyArray<Absence> => {
+  const { failover, isFailoverDisabled } = facts.flow
   const isCounted = makeLeftOutTest(facts)
-  const others = facts.flow.failover?.findings.filter((one) => !isCounted(one)) ?? []
+  const found = failover?.findings.filter((one) => !isCounted(one)) ?? []
+  const others = isFailoverDisabled === true ? found.flatMap(omitSkips) : found
   const byExtent = Map.groupBy(others, ({ code }): string | undefined => findDefinition(code)?.lacks)
   return Object.entries(EXTENTS).flatMap(([extent, uncounted]) => {
     const findings = byExtent.get(extent) ?? []
@@ -212,11 +232,14 @@ const addAbsences = (answer: AnswerStatus, absences: ReadonlyArray<Absence>): An
 const isUnchecked = ({ failover }: ReportedFlow): boolean =>
   failover === null || failover?.findings.some(({ code }) => findDefinition(code)?.kind === "failure") === true
 
-const describePromoted = (flow: ReportedFlow): AnswerStatus => {
-  const { partitions, source, target } = flow
+/** Only the old primary can show what it has past the cut. */
+const describePromoted = (facts: SummaryFacts): AnswerStatus => {
+  const { flow } = facts
+  const { failover, partitions, source, target } = flow
   const lags = partitions.flatMap(({ lastKnownLag }) => lastKnownLag ?? [])
   const stranded = `When "${source}" last responded, "${target}" lacked ${describeLags(lags)}. It may lack later ones.`
-  const details = [...lags.length === 0 ? [] : [stranded], `New records exist only on "${target}".`]
+  const unprotected = `No flow of this file mirrors the new records of "${target}".`
+  const details = [...lags.length === 0 ? [] : [stranded], ...lacksStandby(facts) ? [unprotected] : []]
   const topics = listStranded(flow).length
   if (topics > 0) {
     const verdict = `the stranded records of ${countOf(topics, "topic")}`
@@ -226,16 +249,24 @@ const describePromoted = (flow: ReportedFlow): AnswerStatus => {
       details: [`Only "${source}" has them, until its retention deletes them.`, ...details]
     }
   }
-  if (isUnchecked(flow)) {
-    const doubt = `Every topic is promoted, but "${source}" may have records that were not mirrored.`
-    return { severity: "unknown", verdict: "not checked yet", details: [doubt, ...details] }
+  const doubt = `Every topic is promoted, but "${source}" may have records that were not mirrored.`
+  if (isCutOff(facts, "source") || hasFinding(flow, "primary-unprotected")) {
+    const known = lags.length === 0 ? [doubt, ...details] : details
+    return { severity: "warning", verdict: `unknown until "${source}" returns`, details: known }
   }
-  return { severity: "unknown", verdict: "nothing more: every topic is promoted", details }
+  if (isUnchecked(flow)) return { severity: "unknown", verdict: "not checked yet", details: [doubt, ...details] }
+  if (failover?.findings.some(({ code }) => findDefinition(code)?.kind === "unread") === true) {
+    return { severity: "unknown", verdict: "unknown, because the check is incomplete", details: [doubt, ...details] }
+  }
+  const complete = `No record is stranded on "${source}".`
+  return lacksStandby(facts)
+    ? { severity: "warning", verdict: `"${target}" has no standby`, details: [complete, ...details] }
+    : { severity: "unknown", verdict: "nothing more: every topic is promoted", details: [complete, ...details] }
 }
 
 export const describeLoss = (facts: SummaryFacts): AnswerStatus => {
   const { flow } = facts
-  if (isFlowPromoted(flow)) return describePromoted(flow)
+  if (isFlowPromoted(flow)) return describePromoted(facts)
   if (mirrorsNoTopic(facts)) {
     return {
       severity: "problem",
@@ -252,7 +283,7 @@ export const describeLoss = (facts: SummaryFacts): AnswerStatus => {
   const answer = obstacle === null
     ? addAbsences(measureLoss(facts), [...found, ...listMissedByTasks(flow)])
     : addAbsences(recallLoss(facts, obstacle), found)
-  const details = [...answer.details, ...describeGroups(facts)]
+  const details = [...answer.details, ...describeSkips(flow), ...describeGroups(facts)]
   return answer.severity === "ok" && isUnchecked(flow)
     ? { severity: "unknown", verdict: `${answer.verdict}, but the copies are not checked yet`, details }
     : { ...answer, details }

@@ -1,4 +1,5 @@
 /** Gathers the facts for the summaries in /status. */
+import { whyIrreversible } from "../../config/reverseFlow.ts"
 import type { ResolvedConfig } from "../../config/types.ts"
 import type { StatusInput } from "../../metrics/status.ts"
 import type { FlowHandle } from "../flowHandle.ts"
@@ -42,11 +43,29 @@ const listShown = (state: FlowState, { control, failover }: ReportedFlow): Reado
   return [...state.blocks, ...state.problems.list().filter(isShown)]
 }
 
+const findOpposite = ({ flow }: ReportedHandle, all: ReadonlyArray<ReportedHandle>): ReportedHandle | undefined =>
+  all.find((other) => other.flow.reverses?.name === flow.name || other.flow.name === flow.reverses?.name)
+
+/** Whether the other flows of this process mirror every topic of a promoted flow from its target. */
+const isMirroredOnward = ({ state }: ReportedHandle, all: ReadonlyArray<ReportedHandle>): boolean => {
+  if (!state.isPromoted || state.partitions.size === 0) return false
+  const onward = all.filter((other) => other.state.source === state.target)
+  return state.partitions.values().every(({ targetTopic }) =>
+    onward.some((other) => other.state.topicStates.get(state.routeName(targetTopic)) === "mirroring")
+  )
+}
+
 /**
  * Brings the problems that depend on the time up to date, and returns what /status shows of the flow's clusters. The store dates
  * the problems by this call, so make it regularly.
  */
-export const checkConditions = (handle: ReportedHandle, config: ReportedService["config"], wallMs: number) => {
+export const checkConditions = (
+  handle: ReportedHandle,
+  all: ReadonlyArray<ReportedHandle>,
+  config: ReportedService["config"],
+  wallMs: number
+) => {
+  handle.state.hasPromotedOpposite = findOpposite(handle, all)?.state.hasPromotedTopic === true
   reportConditions(handle.state, bindCommands(handle, config), wallMs)
   return checkSites(handle, config.flows, wallMs)
 }
@@ -58,9 +77,7 @@ const gatherFacts = (
   all: ReadonlyArray<ReportedHandle>
 ): SummaryFacts => {
   const { state } = handle
-  const opposite = all.find((other) =>
-    other.flow.reverses?.name === flow.name || other.flow.name === handle.flow.reverses?.name
-  )
+  const opposite = findOpposite(handle, all)
   const ownLags = listLastLags(state)
   return {
     flow,
@@ -70,6 +87,8 @@ const gatherFacts = (
     brokerCounts: state.brokerCounts,
     isReachedElsewhere: state.reach.isReachedElsewhere,
     hasActiveOpposite: opposite !== undefined && opposite.state.topicStates.size > 0,
+    isMirroredOnward: isMirroredOnward(handle, all),
+    isIrreversible: whyIrreversible(handle.flow.reverses ?? handle.flow) !== null,
     sidelinedAs: state.reach.sidelined.find(({ isSelf }) => isSelf)?.instance,
     lastLags: ownLags.length > 0 ? ownLags : state.storedLags,
     makeCommand: bindCommands(handle, config)
@@ -98,7 +117,7 @@ export const reportStatus = (handles: ReadonlyArray<ReportedHandle>, service: Re
   startedAt: new Date(service.startedAtMs).toISOString(),
   uptimeSeconds: (service.wallMs - service.startedAtMs) / 1000,
   flows: handles.map((handle) => {
-    const clusters = checkConditions(handle, service.config, service.wallMs)
+    const clusters = checkConditions(handle, handles, service.config, service.wallMs)
     const flow = { ...describeFlow(handle, service.wallMs), ...clusters }
     const facts = addOtherProcesses(gatherFacts(handle, flow, service, handles), handle.state)
     return { ...facts.flow, summary: summarizeFlow(facts) }

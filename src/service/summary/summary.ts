@@ -28,7 +28,15 @@ import { FAILOVER_CHECK } from "../../flow/status/flowState.ts"
 import { type Cause, groupByCause } from "./causes.ts"
 import { attributeToDenials } from "./deniedTopics.ts"
 import { restateCause } from "./expectedCauses.ts"
-import { isDormant, isFlowPromoted, isFrom, isIdle, type ReportedFlow, type SummaryFacts } from "./facts.ts"
+import {
+  isDormant,
+  isFlowPromoted,
+  isFrom,
+  isIdle,
+  lacksStandby,
+  type ReportedFlow,
+  type SummaryFacts
+} from "./facts.ts"
 import { describeLoss } from "./loss.ts"
 import { explainByOutages } from "./outages.ts"
 import { describeProspect } from "./prospect.ts"
@@ -49,6 +57,7 @@ export const summarizeFlow = (facts: SummaryFacts): SummaryStatus => {
     failover: describeProspect(facts, obstacles),
     nextSteps: causes[0]?.remedyLines ?? layOutRemedies(adviseWithoutCause(facts)),
     isPromoted: isFlowPromoted(facts.flow),
+    ...lacksStandby(facts) && { lacksStandby: true },
     ...warnings.length > 0 && { warnings },
     ...notes.length > 0 && { notes }
   }
@@ -60,10 +69,21 @@ const toCauseStatus = ({ end: _end, evidence, ...cause }: Cause, n: number): Cau
   evidence: n === 0 && evidence !== null ? { ...evidence, remedyLines: [] } : evidence
 })
 
+const adviseAfterFailover = (facts: SummaryFacts): ReadonlyArray<Remedy> => {
+  const { flow: { source, target }, isIrreversible, makeCommand } = facts
+  const plan = { text: "To see what is left to do", command: makeCommand("plan") }
+  if (!lacksStandby(facts)) return [plan]
+  const purpose = `To make "${source}" the standby of "${target}"`
+  const protect = isIrreversible === true
+    ? { text: `${purpose}, add a second flow (docs/reference/loops.md, "Failback without reverse")` }
+    : { text: purpose, command: makeCommand("reverse") }
+  return [protect, { ...plan, text: `If "${target}" needs no standby, to see what is left to do` }]
+}
+
 /** The next step for a flow in which nothing needs attention. */
 const adviseWithoutCause = (facts: SummaryFacts): ReadonlyArray<Remedy> => {
   const { flow, makeCommand } = facts
-  if (isFlowPromoted(flow)) return [{ text: "To see what is left to do", command: makeCommand("plan") }]
+  if (isFlowPromoted(flow)) return adviseAfterFailover(facts)
   if (isDormant(facts)) return [{ text: "Nothing needs to be done in this direction" }]
   if (flow.isFailoverDisabled === true) return [{ text: "Nothing needs to be done" }]
   if (flow.failover === null || (flow.failover === undefined && flow.topics.length === 0 && !isIdle(flow))) {

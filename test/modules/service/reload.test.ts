@@ -71,7 +71,7 @@ const start = Effect.fnUntraced(function*(flows: ReadonlyArray<Plain>) {
     assert.isUndefined(ended.pollUnsafe())
     return (yield* service.status).flows.map(({ name, state }) => `${name} ${state}`)
   })
-  return { events, flowStates, lines, reload }
+  return { events, flowStates, lines, reload, status: service.status }
 })
 
 const collectGarbage = Effect.promise(async () => {
@@ -145,6 +145,17 @@ describe("a reload", () => {
       yield* reload([flow("a")], { log: { level: "debug" } })
       assert.include(lines.at(-2), "the settings under log have changed")
       assert.isEmpty(events)
+    }))
+
+  it.effect("that is rejected is shown by every flow until a file is applied", () =>
+    Effect.gen(function*() {
+      const flows = [flow("a"), flow("b")]
+      const { reload, status } = yield* start(flows)
+      const listCodes = Effect.map(status, (one) => one.flows.map(({ summary }) => summary.causes[0]?.code))
+      yield* reload([flow("a", { enabled: false })])
+      assert.deepStrictEqual(yield* listCodes, ["reload-rejected", "reload-rejected"])
+      yield* reload(flows)
+      assert.deepStrictEqual(yield* listCodes, [undefined, undefined])
     }))
 })
 

@@ -21,7 +21,7 @@ import {
 import type { GroupSyncState } from "../../../metrics/flowMetrics.ts"
 import { END_TRANSACTION, OPEN_TRANSACTIONS, reportLastOpen } from "../../../progress/lag/openTransactions.ts"
 import { TRUNCATIONS } from "../../../integrity/truncation/reports.ts"
-import type { FlowState, PartitionState } from "../../../flow/status/flowState.ts"
+import { isContinuing, type FlowState, type PartitionState } from "../../../flow/status/flowState.ts"
 import { ACLS_TASK, CONFIGS_TASK, GROUPS_TASK } from "../../../flow/status/taskAges.ts"
 import {
   adviseOnLocalGroup,
@@ -155,7 +155,7 @@ const referToReaders = (
  * The group's offsets show this for the lanes of every process, but only as often as they are committed. A partition that a
  * non-retriable error blocks is stalled at once.
  */
-const findStalledPartitions = (view: ServiceView): ReadonlyArray<Finding> => {
+const findStalledPartitions = (view: ServiceView, wallMs: number): ReadonlyArray<Finding> => {
   const { file, flow, state } = view
   const maxIdleMs = Math.max(STALLED_PARTITION_MS, 2 * flow.offsetCommitIntervalMs)
   const held = new Set(
@@ -165,12 +165,16 @@ const findStalledPartitions = (view: ServiceView): ReadonlyArray<Finding> => {
   const isRejected = (at: PartitionState): boolean => rejected.size > 0 && rejected.has(partitionNameOf(at))
   const isIdle = (at: PartitionState): boolean => (at.polledAtMs ?? 0) - (at.advancedAtMs ?? Infinity) > maxIdleMs
   const stalled = state.partitions.values().filter((at) =>
-    (isIdle(at) || isRejected(at)) && !held.has(partitionNameOf(at))
+    (isIdle(at) || isRejected(at)) && !isContinuing(at, wallMs) && !held.has(partitionNameOf(at))
   )
   return [...Map.groupBy(stalled, ({ topic }) => topic)].map(([topic, partitions]) => {
     const since = formatTime(partitions[0]?.advancedAtMs ?? state.createdAtMs)
     const message = `the flow has mirrored none of the waiting records of ${listPartitions(partitions)} since ${since}`
-    const command = makeCommand("resume", file, { flow: flow.name, topic })
+    const command = makeCommand(
+      "resume",
+      file,
+      state.needsFullResume ? { flow: (flow.reverses ?? flow).name } : { flow: flow.name, topic }
+    )
     const advice = state.topicStates.get(topic) === "paused"
       ? { remedies: [{ text: "The topic is paused. To mirror them", command }] }
       : partitions.every(isRejected)
@@ -263,7 +267,7 @@ export const findStalls = (view: ServiceView, wallMs: number): ReadonlyArray<Fin
     ...findTruncations(state),
     ...findOpenTransactions(state),
     ...findLastOpen(state, wallMs),
-    ...findStalledPartitions(view),
+    ...findStalledPartitions(view, wallMs),
     ...findStalledTopics(state),
     ...findStalledTasks(state, wallMs),
     ...findStalledGroups(state, wallMs),

@@ -33,7 +33,8 @@ describe("what is at risk", () => {
 
   it("is not called safe before the copies are checked, or after a check has failed", () => {
     const promoted = { ...WELL, flow: { ...WELL.flow, topics: [{ topic: "logs", state: "promoted" as const }] } }
-    assert.match(describeLoss(promoted).verdict, /^nothing more/)
+    assert.include(describeLoss(promoted).details, `No record is stranded on "east".`)
+    assert.match(describeLoss(addFindings(promoted, makeFlowFinding("not-checked", "denied"))).verdict, /^unknown/)
     for (const facts of [WELL, promoted]) {
       const restarted = { ...facts, flow: { ...facts.flow, failover: null } }
       for (const unchecked of [restarted, addFindings(facts, makeFlowFinding("step-failed", "timed out"))]) {
@@ -41,6 +42,14 @@ describe("what is at risk", () => {
         assert.match(describeLoss(unchecked).verdict, /not checked yet$/)
       }
     }
+  })
+
+  it("counts a skipped record only if a failover would lose it, and a dead-lettered one always", () => {
+    const skipped = { ...about("records-left-out", "logs", 2), cause: { skipped: 2 } }
+    const copy = { ...WELL, flow: { ...WELL.flow, isFailoverDisabled: true } }
+    assert.strictEqual(describeLoss(addFindings(WELL, skipped)).verdict, "2 records of logs")
+    assert.include(describeLoss(addFindings(copy, skipped)), { severity: "ok", verdict: "no records" })
+    assert.strictEqual(describeLoss(addFindings(copy, { ...skipped, records: 5 })).verdict, "3 records of logs")
   })
 
   it("has the lag too, also during an outage", () => {
