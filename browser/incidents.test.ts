@@ -1,44 +1,16 @@
 /** What the page says during an incident. Real processes run between embedded clusters. */
 import { assert, layer } from "@effect/vitest"
-import { Context, Effect, Exit, Layer, Scope } from "effect"
-import type { Browser } from "playwright-core"
-import { produce, startSite, startSites } from "../scripts/docs/runbooks/site.ts"
-import { type Config, mirrorConfig, runOnceover, startOnceover, untilStatus } from "../test/kit/onceover.ts"
-import { awaitText, DESKTOP, launch, listMisplacedWords, listRows, open, PHONE, photograph } from "./stand.ts"
-
-class Chromium extends Context.Service<Chromium, Browser>()("test/Chromium") {}
-
-/** Starts a process, and opens its page at both sizes. */
-const startProcess = Effect.fnUntraced(function*(config: Config) {
-  const process = yield* Effect.acquireRelease(
-    Effect.promise(() => startOnceover({ config })),
-    (started) => Effect.promise(started.dispose)
-  )
-  const browser = yield* Chromium
-  yield* Effect.promise(() => process.untilRunning())
-  const { page: desktop } = yield* open(browser, process.url, { scheme: "light", size: DESKTOP })
-  const { page: phone } = yield* open(browser, process.url, { scheme: "light", size: PHONE })
-  const pages = Object.entries({ desktop, phone })
-  /** Waits until both pages have the patterns, photographs them, and returns their texts. */
-  const expectPages = (picture: string, ...patterns: ReadonlyArray<RegExp>) =>
-    Effect.promise(() =>
-      Promise.all(pages.map(async ([size, page]) => {
-        const text = await awaitText(page, ...patterns)
-        await photograph(page, `${picture}-${size}`)
-        assert.deepStrictEqual(await listMisplacedWords(page), [])
-        return text
-      }))
-    )
-  return { process, desktop, expectPages }
-})
+import { Effect, Layer } from "effect"
+import { produce, startSites } from "../scripts/docs/runbooks/site.ts"
+import { type Config, mirrorConfig, runOnceover, untilStatus } from "../test/kit/onceover.ts"
+import { Chromium, startProcess, startStoppable, TIMEOUT_MS } from "./process.ts"
+import { awaitText, launch, listRows } from "./stand.ts"
 
 const runCommand = (config: Config, line: string) =>
   Effect.promise(async () => {
     const { code, output } = await runOnceover({ config, args: line.split(" ") })
     assert.strictEqual(code, 0, output)
   })
-
-const TIMEOUT_MS = 240_000
 
 layer(Layer.effect(Chromium, launch), { excludeTestServices: true })("the page", (it) => {
   const test = (name: string, body) => it.effect(name, () => Effect.scoped(Effect.gen(body)), TIMEOUT_MS)
@@ -68,19 +40,12 @@ layer(Layer.effect(Chromium, launch), { excludeTestServices: true })("the page",
     yield* Effect.scoped(Effect.andThen(startProcess(config), runCommand(config, "promote --to west")))
     east.append("orders", 0, Array.from({ length: 7 }, () => ({ value: "late" })))
     const { expectPages } = yield* startProcess(config)
-    const texts = yield* expectPages("restarted", /failed over, not checked yet/, /lose\?\s+Not checked yet/)
-    assert.notInclude(texts.join(), "Nothing more")
-    yield* expectPages("stranded", /lose\?\s+The stranded records of 1 topic/)
+    const texts = yield* expectPages("restarted", /failed over, not checked yet/, /risk\?\s+Not checked yet/)
+    assert.notInclude(texts.join(), "No record is stranded")
+    yield* expectPages("stranded", /risk\?\s+The stranded records of 1 topic/)
   })
 
   test("gives the state and the worst cause of many flows first", function*() {
-    const startStoppable = Effect.fnUntraced(function*(name: string, seed: number, topic: string) {
-      const scope = yield* Scope.fork(yield* Effect.scope)
-      const site = yield* Scope.provide(startSite(name, seed), scope)
-      site.createTopic(topic, { partitions: 2 })
-      produce(site, topic, 5)
-      return { ...site, stop: Scope.close(scope, Exit.void) }
-    })
     const centre = yield* startStoppable("centre", 1, "prices")
     const shops = yield* Effect.forEach([1, 2, 3], (n) => startStoppable(`shop-${n}`, 1 + n, "sales"))
     const shared = { "failover.enabled": false, "group.protocol": "consumer", "tasks.max": 1 }

@@ -237,11 +237,11 @@ layer(Chromium.layer)("the page", (it) => {
       assert.match(String(yield* value()), /^now 35,990, lowest 0, highest 35,990/)
       yield* promised(() => plot.focus())
       yield* promised(() => page.keyboard.press("End"))
-      assert.strictEqual(yield* value(), "01:06:40: 35,990 records")
+      assert.strictEqual(yield* value(), "01:06:40 UTC: 35,990 records")
       yield* promised(() => page.keyboard.press("ArrowLeft"))
-      assert.strictEqual(yield* value(), "01:06:35: 35,380 records")
+      assert.strictEqual(yield* value(), "01:06:35 UTC: 35,380 records")
       yield* promised(() => page.keyboard.press("Home"))
-      assert.strictEqual(yield* value(), "00:51:45: 3 records")
+      assert.strictEqual(yield* value(), "00:51:45 UTC: 3 records")
       yield* promised(() => page.keyboard.press("Escape"))
       assert.match(String(yield* value()), /^now/)
       const section = page.locator("section[aria-label='Flow audit to west'] .plot.lag")
@@ -289,7 +289,10 @@ layer(Chromium.layer)("the page", (it) => {
       const silent = page.locator("#silent")
       stand.status = null
       yield* waited("the banner", () => silent.isVisible())
-      assert.match(yield* promised(() => silent.innerText()), /^The service is not responding. Last updated at \d\d:/)
+      assert.match(
+        yield* promised(() => silent.innerText()),
+        /^The service is not responding. Last updated at [\d-]+ [\d:]+ UTC\.$/
+      )
       assert.deepStrictEqual(yield* violations(page), [])
       assert.isTrue(yield* promised(() => page.locator("section.flow").first().isVisible()))
       stand.status = HEALTHY

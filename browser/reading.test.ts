@@ -80,6 +80,43 @@ layer(Layer.effect(Chromium, launch))("the page", (it) => {
     })
   }
 
+  for (const [name, document] of Object.entries({ "one flow": LONG_NAMES, "many flows": SHOPS })) {
+    test(`clips no column of ${name} between the widths of a phone and a desktop`, document, DESKTOP, async (page) => {
+      for (const width of [650, 768, 1024, 1025]) {
+        await page.setViewportSize({ width, height: 1024 })
+        await photograph(page, `${name.replace(" ", "-")}-${width}`, document === LONG_NAMES)
+        const clipped = await page.evaluate(`[...document.querySelectorAll(".scroll")]
+          .filter((one) => one.scrollWidth > one.clientWidth).map((one) => one.ariaLabel)`)
+        assert.deepStrictEqual(clipped, [], `at ${width} px`)
+      }
+    })
+  }
+
+  test("keeps the open flow when the skip link is followed", SHOPS, DESKTOP, async (page) => {
+    await page.getByRole("link", { name: "sales-42" }).click()
+    await page.reload()
+    await page.getByRole("region", { name: "Flow sales-42", exact: true }).waitFor()
+    for (const key of ["Tab", "Enter", "Tab"]) await page.keyboard.press(key)
+    assert.strictEqual(await page.evaluate("document.activeElement.textContent"), "All flows")
+    assert.match(page.url(), /#flow=sales-42$/)
+  })
+
+  test("promises nothing while the service does not respond", status(flow("orders")), PHONE, async (page, stand) => {
+    await awaitText(page, /Nothing needs to be done/)
+    stand.status = null
+    const text = await awaitText(
+      page,
+      /not responding/,
+      /work\?\s+Unknown/,
+      /lose\?\s+Unknown/,
+      /Check that this process/
+    )
+    await photograph(page, "not-responding")
+    assert.notInclude(text, "Nothing needs to be done")
+    stand.status = status(flow("orders"))
+    await awaitText(page, /Nothing needs to be done/)
+  })
+
   test("has rates of records and of bytes that agree", LONG_NAMES, DESKTOP, async (page) => {
     assert.match(await page.locator(".tile").first().innerText(), /^Throughput\s+147\/s\s+records, 61 kB\/s$/)
   })

@@ -67,7 +67,10 @@ export const open = (
 ): Effect.Effect<Look, never, Scope.Scope> =>
   Effect.gen(function*() {
     const context = yield* Effect.acquireRelease(
-      Effect.promise(() => browser.newContext({ colorScheme: look.scheme, viewport: look.size, timezoneId: "UTC" })),
+      // The page's times must not depend on the reader's zone.
+      Effect.promise(() =>
+        browser.newContext({ colorScheme: look.scheme, viewport: look.size, timezoneId: "Asia/Kolkata" })
+      ),
       (made) => Effect.promise(() => made.close())
     )
     const page = yield* Effect.promise(() => context.newPage())

@@ -21,6 +21,6 @@ else {
   process.env["CHROMIUM"] = stdout.trim()
   const config = join(root, "browser/vitest.config.ts")
   close([
-    tests({ name: "the page", args: ["--config", config, ...args], timeout: minutes(5), chosen: args.length > 0 })
+    tests({ name: "the page", args: ["--config", config, ...args], timeout: minutes(20), chosen: args.length > 0 })
   ])
 }
