@@ -66,11 +66,12 @@ const formatContent = (
 const renderSamples = (samples: ReadonlyArray<SampledRecord>): ReadonlyArray<string> =>
   samples.length === 0 ?
     ["", "no record was found to sample"] :
-    samples.flatMap(({ after, before, error, isBeforeStart, offset, partition }) => [
+    samples.flatMap(({ after, before, error, isBeforeStart, offset, partition, whyUntranslated }) => [
       "",
       `${before.topic}-${partition} offset ${offset}${isBeforeStart ? " (the flow would start after it)" : ""}`,
       ...formatContent("before", before),
-      ...after === null ? [`  after   ${error ?? "dropped"}`] : formatContent("after", after)
+      ...after === null ? [`  after   ${error ?? "dropped"}`] : formatContent("after", after),
+      ...whyUntranslated === undefined ? [] : [`  note    ${whyUntranslated}`]
     ])
 
 type Flow = CheckReport["flows"][number]

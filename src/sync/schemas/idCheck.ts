@@ -7,7 +7,7 @@ import { describeEncryption, FormatSurvey, isEncrypted } from "./formats.ts"
 import { IdRewriter, toFailure, UnknownSchemaId } from "./idRewriter.ts"
 import { type CopierOptions, openCopier } from "./open.ts"
 import { describeAmbiguity, type LookupError, type ResolveId, TopicIds, type Verdicts } from "./topicIds.ts"
-import type { TransformOutcome } from "../../mirror/transforms/transform.ts"
+import type { MirrorRecord, TransformOutcome } from "../../mirror/transforms/transform.ts"
 import type { Rec } from "../../kafka/wire/batch/records.ts"
 
 /**
@@ -20,8 +20,12 @@ export type MapIds = (
   isRequired: (offset: number) => boolean
 ) => Promise<MappedRecords>
 
+export type MappedRecord = Rec & Pick<MirrorRecord, "translatedIds">
+
 export interface MappedRecords {
-  readonly records: ReadonlyArray<Rec>
+  readonly records: ReadonlyArray<MappedRecord>
+  /** The records that are unchanged because the target lacks their schema. */
+  readonly untranslated?: ReadonlySet<Rec>
   /** The records with an unknown id, which are unchanged, and the failure that a lane would handle. */
   readonly failures?: ReadonlyMap<Rec, TransformOutcome>
 }
@@ -73,15 +77,17 @@ export const openSchemaCheck = Effect.fnUntraced(
           continue
         }
         const failures = new Map<Rec, TransformOutcome>()
+        const untranslated = new Set<Rec>()
         const records = results.map(({ record, rewritten }) => {
           if (!(rewritten instanceof UnknownSchemaId)) return rewritten
           if (!rewritten.isMissingOnTarget && !preservesIds) failures.set(record, toFailure(rewritten))
+          if (rewritten.isMissingOnTarget) untranslated.add(record)
           if (rewritten.isMissingOnTarget && isRequired(record.offset)) {
             missing.add(`${rewritten.candidate.id} (${rewritten.candidate.part}s of ${topic})`)
           }
           return record
         })
-        return { records, failures }
+        return { records, failures, untranslated }
       }
     }
 

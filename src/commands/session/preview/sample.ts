@@ -2,16 +2,12 @@
 import { Effect } from "effect"
 import { hasPaths, isUserCode } from "../../../config/transforms.ts"
 import { listEndOffsets, listStartOffsets } from "../../../kafka/admin/listOffsets.ts"
-import { type PartitionRange, readRange } from "../../../kafka/group/fetch/rangeReader.ts"
+import type { PartitionRange } from "../../../kafka/group/fetch/rangeReader.ts"
 import type { MaskCounts } from "../../../metrics/maskCounts.ts"
 import { buildChain } from "../../../mirror/transforms/build.ts"
 import { nameBeforeRouting } from "../../../mirror/transforms/routed.ts"
-import { EMPTY_CHAIN } from "../../../mirror/transforms/chain.ts"
-import type { Rec } from "../../../kafka/wire/batch/records.ts"
 import { partitionName } from "../../../kafka/wire/partitionName.ts"
 import { aboutFlow, type Finding, makeFinding } from "../../../flow/findings/finding.ts"
-import type { ConnectedFlow } from "../../../topics/connectedFlow.ts"
-import { spareHeartbeats } from "../../../topics/heartbeatContents.ts"
 import { MaskTrial } from "../../../topics/maskTrial.ts"
 import { findUnmaskedTopics } from "../../../topics/unmaskedTopics.ts"
 import { addWarnings, findUnmatchedMasks, IN_SAMPLE } from "../../../topics/unmatchedMasks.ts"
@@ -20,10 +16,9 @@ import { firstOffsetToMirror } from "../../../flow/state/starts.ts"
 import { readPositions } from "../../../progress/lag/positions.ts"
 import { resolveStartOffsets } from "../../../topics/startOffsets.ts"
 import { openFieldSchemas } from "../openChain.ts"
-import type { CheckContext } from "./checkContext.ts"
 import { type SampledRecord, toSample } from "./sampledRecord.ts"
+import { isCommitted, type SampleContext, type SampledRange, transformFirst } from "./transformSample.ts"
 
-const FETCH_BYTES = 256 * 1024
 /** How many records a mask is tried on, at each end of a topic. */
 const MASK_SAMPLE = 100
 const CONCURRENCY = 8
@@ -33,14 +28,6 @@ const compareLengths = (a: PartitionRange, b: PartitionRange): number => (a.to -
 /** Covers as many topics as possible. Short partitions come first, so that longer ones can make up for them. */
 const chooseRanges = <R extends PartitionRange>(all: ReadonlyArray<R>, count: number): ReadonlyArray<R> =>
   all.toSorted((a, b) => a.partition - b.partition).slice(0, count).toSorted(compareLengths)
-
-type SampleContext = ConnectedFlow & Pick<CheckContext, "topics">
-
-interface SampledRange extends PartitionRange {
-  readonly target: string
-}
-
-const isCommitted = ({ flow }: SampleContext): boolean => flow.isolationLevel === "read_committed"
 
 const listRanges = Effect.fnUntraced(function*(context: SampleContext) {
   const { clusters: { source }, topics } = context
@@ -54,29 +41,6 @@ const listRanges = Effect.fnUntraced(function*(context: SampleContext) {
       return { topic, topicId, partition, target, from: starts.get(name) ?? 0, to: ends.get(name) ?? 0 }
     })
   ).filter(({ from, to }) => from < to)
-})
-
-/** Transforms the first `count` records of a range. Each record is returned with its source topic. */
-const transformFirst = Effect.fnUntraced(function*(context: SampleContext, range: SampledRange, count: number) {
-  const { partition, target, topic } = range
-  const { apply } = spareHeartbeats(context.flow, target, context.chain) ?? EMPTY_CHAIN
-  const reading = {
-    cluster: context.clusters.source,
-    committed: isCommitted(context),
-    purpose: "check-sample",
-    maxBytes: FETCH_BYTES,
-    onProgress: () => {}
-  }
-  const records: Array<Rec> = []
-  yield* readRange(reading, range, (fetched) => {
-    records.push(...fetched.slice(0, count - records.length))
-    return records.length < count
-  })
-  return yield* Effect.forEach(records, (record) =>
-    Effect.promise(async () => ({
-      record: { ...record, partition, topic, sourceTopic: topic },
-      outcome: await apply({ ...record, partition, topic: target, sourceTopic: topic })
-    })))
 })
 
 /** Returns the parts of the ranges that the flow would mirror if it started now. */
@@ -108,8 +72,8 @@ export const sampleRecords = Effect.fnUntraced(function*(context: SampleContext,
     const share = Math.ceil((count - samples.length) / (ranges.length - n))
     // Each record may be followed by a transaction's marker.
     const from = isBeforeStart ? Math.max(range.from, range.to - 2 * share) : range.from
-    for (const { outcome, record } of yield* transformFirst(context, { ...range, from }, share)) {
-      const sample = yield* Effect.promise(() => toSample(record, outcome, schemas))
+    for (const transformed of yield* transformFirst(context, { ...range, from }, share, { isShown: true })) {
+      const sample = yield* Effect.promise(() => toSample(transformed, schemas))
       samples.push(isBeforeStart ? { ...sample, isBeforeStart } : sample)
     }
   }

@@ -5,8 +5,9 @@ import { hasKeySchema, findDocument } from "../../../mirror/transforms/fields/do
 import { RegistryUnavailable, type SourceSchemas } from "../../../mirror/transforms/fields/sourceSchemas.ts"
 import { UnreadableDocument } from "../../../mirror/transforms/fields/unreadable.ts"
 import type { Part } from "../../../mirror/transforms/fields/wireFormat.ts"
-import type { MirrorRecord, TransformOutcome } from "../../../mirror/transforms/transform.ts"
+import type { MirrorRecord } from "../../../mirror/transforms/transform.ts"
 import { waitForSchemas } from "../../../mirror/transforms/withFields.ts"
+import type { TransformedRecord } from "./transformSample.ts"
 
 /** Text if the bytes are UTF-8. */
 export type SampledBytes = string | { readonly base64: string } | null
@@ -37,6 +38,8 @@ export interface SampledRecord {
   /** Null if a transform drops the record or fails. */
   readonly after: SampledContent | null
   readonly error: string | null
+  /** Present if the record could not be given the schema ids that `run` would give it. `after` then has the source's. */
+  readonly whyUntranslated?: string
 }
 
 const toSampledBytes = (bytes: Buffer | null): SampledBytes =>
@@ -72,9 +75,15 @@ const toContent = (record: MirrorRecord, schemas: SourceSchemas | null): Sampled
   }
 }
 
+const describeFailure = (outcome: TransformedRecord["outcome"]): string | null => {
+  if (outcome === null) {
+    return "the transforms were not called, because the user's code would get the source's schema id"
+  }
+  return outcome.kind === "failed" ? `transform "${outcome.transform}" failed: ${outcome.error.message}` : null
+}
+
 export const toSample = async (
-  record: MirrorRecord,
-  outcome: TransformOutcome,
+  { outcome, record, whyUntranslated }: TransformedRecord,
   schemas: SourceSchemas | null
 ): Promise<SampledRecord> => {
   const show = waitForSchemas((one) => toContent(one, schemas))
@@ -82,7 +91,8 @@ export const toSample = async (
     partition: record.partition,
     offset: record.offset,
     before: await show(record),
-    after: outcome.kind === "keep" ? await show(outcome.record) : null,
-    error: outcome.kind === "failed" ? `transform "${outcome.transform}" failed: ${outcome.error.message}` : null
+    after: outcome?.kind === "keep" ? await show(outcome.record) : null,
+    error: describeFailure(outcome),
+    ...whyUntranslated !== undefined && { whyUntranslated }
   }
 }

@@ -2,8 +2,10 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { renderCheck } from "../../../../../src/cli/checkCommand.ts"
 import { checkService } from "../../../../../src/index.ts"
+import { PROVENANCE_HEADER } from "../../../../../src/topics/provenanceHeader.ts"
 import type { Plain } from "../../../../kit/configFile.ts"
-import { framed, makeWorld } from "../../../sync/schemas/world.ts"
+import { withLookup } from "../../../mirror/transforms/world.ts"
+import { framed, makeWorld, schema } from "../../../sync/schemas/world.ts"
 
 const MASK = {
   transforms: "mask",
@@ -44,6 +46,41 @@ describe("check --sample", () => {
         renderCheck(yield* world.sample(1, MASK)),
         /after .*\n +value \(Avro\) \{"id":9223372036854775807,"card":""\}/
       )
+    }))
+
+  it.live("gives a user's transform the target's schema id, and does not call it while the target has none", () => {
+    const ids: Array<number> = []
+    return Effect.gen(function*() {
+      const lookup = { transforms: "lookup", "transforms.lookup.type": "provided" }
+      const world = yield* openWorld({ "schemas.mode": "translate-ids", ...lookup })
+      world.from.add("orders-value", schema("Order"))
+      world.write("orders", [{ value: framed(1, "\x04hi") }])
+      const untried = renderCheck(yield* world.sample(1))
+      assert.match(untried, /after +the transforms were not called.*\n +note +its schema has no id on "west" yet/)
+      assert.isEmpty(ids)
+      assert.isFalse(world.to.subjects.has("east.orders-value"))
+      const builtIn = { ...MASK, "transforms.lookup.type": undefined }
+      assert.match(renderCheck(yield* world.sample(1, builtIn)), /\{"text":""\}\n +note +its schema has no id/)
+
+      yield* world.runAs({}, { untilCaughtUp: true })
+      const tried = renderCheck(yield* world.sample(1))
+      assert.match(tried, /after .*\n +value \(Avro\) \{"text":"hi"\}/)
+      assert.notInclude(tried, "no id")
+      assert.deepStrictEqual(ids, [2, 2])
+    }).pipe(withLookup((record) => {
+      ids.push(record.value!.readInt32BE(1))
+      return { ...record }
+    }))
+  })
+
+  it.live("drops what came from the target, and adds the provenance header, as a lane does", () =>
+    Effect.gen(function*() {
+      const world = yield* openWorld({ "replication.policy": "identity", "provenance.header.enabled": true })
+      const headers = [{ key: Buffer.from(PROVENANCE_HEADER), value: Buffer.from("west-cluster-0000000000") }]
+      world.write("orders", [{ value: Buffer.from("own") }, { value: Buffer.from("returned"), headers }])
+      const [own, returned] = (yield* world.sample(2)).flows[0]!.samples!
+      assert.deepStrictEqual(own!.after?.headers.map(({ key }) => key), [String(PROVENANCE_HEADER)])
+      assert.isNull(returned!.after)
     }))
 
   it.live("begins where the flow would start", () =>
