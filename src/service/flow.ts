@@ -19,6 +19,7 @@ import { watchAndStoreLag } from "../progress/lag/lastKnownEnds.ts"
 import { shareRefresh } from "../topics/sharedRefresh.ts"
 import { listCurrentCuts } from "../flow/state/cuts.ts"
 import { TOPIC_REFRESH } from "../topics/flowTopics.ts"
+import { makeDeletedKeysStep } from "./deletedKeys.ts"
 import type { FlowHandle } from "./flowHandle.ts"
 import { followStoredGaps, makeGapBlocks } from "./gapCheck.ts"
 import { watchGuarantee } from "./guarantee.ts"
@@ -237,7 +238,10 @@ const awaitCaughtUp = Effect.fnUntraced(function*(catchUp: CatchUp, progress: Pr
   const listGaps = Effect.sync((yield* makeGapBlocks).describeAll)
   yield* catchUp.awaitGoal(progress, {
     ...yield* Topics,
-    lastStep: Effect.map(Effect.all([checkLogs, yield* makeLastStep, listGaps]), (missed) => missed.flat()),
+    lastStep: Effect.map(
+      Effect.all([checkLogs, yield* makeLastStep, listGaps, yield* makeDeletedKeysStep]),
+      (missed) => missed.flat()
+    ),
     byLedger: ledger.progress,
     repaired: offsetModeOf(flow).resumesFromTarget ?
       (abandonReason) =>

@@ -27,6 +27,8 @@ import { TakeOvers } from "./takeOver.ts"
 import { correctInternalTopics } from "../checks/guards/internalTopics.ts"
 import { describeFinding } from "../flow/findings/finding.ts"
 import { findUnsafeTopics } from "../checks/guards/unsafeTopics.ts"
+import { makeKeyGate, planKeyMasks } from "../checks/guards/keyMaskSwitch.ts"
+import { planFirstChecks } from "../sync/configs/tombstones.ts"
 import { FlowGuards } from "../checks/guards/runner.ts"
 import { watchSourceGaps } from "../checks/guards/sourceGap.ts"
 import { beginWithoutLedger, type LedgerLifecycleOptions, openLedgerLifecycle } from "../progress/start/lifecycle.ts"
@@ -212,11 +214,13 @@ const ledgerOptions = Effect.fnUntraced(function*(topics: FlowTopics) {
 
 const makeTopicPreparation = (connected: ConnectedFlow, usesLedger: boolean): FlowTopicsOptions["planRecords"] =>
   Effect.fnUntraced(function*(selected, onTarget, isFirst) {
-    const { clusters, controlLog } = connected
+    const { clusters, controlLog, flow } = connected
     yield* adoptMovedTopics({ ...connected, usesLedger }, selected, isFirst)
     const onlyCopies = yield* planOnlyCopyRecords(clusters.target, controlLog.cached(), selected, onTarget)
     const synced = yield* planInheritedOffsets(connected, selected, onTarget)
-    return [...onlyCopies, ...synced, ...planCohort(controlLog.cached(), selected)]
+    const keyMasks = yield* planKeyMasks(connected, selected)
+    const checks = planFirstChecks(flow, controlLog.cached(), selected, onTarget, yield* Clock.currentTimeMillis)
+    return [...onlyCopies, ...synced, ...planCohort(controlLog.cached(), selected), ...keyMasks, ...checks]
   })
 
 /** No step before `correctInternalTopics` changes a cluster, except to store a source gap, or to forget an unused source. */
@@ -257,8 +261,12 @@ const prepareTopics = Effect.gen(function*() {
   blocked.watchGaps((yield* makeGapBlocks).describe)
   blocked.watchTopics(maskGate.whyHeld)
   const refillGate = new RefillGate({ flow, controlLog, topics, recordsAtStart })
-  const ensureOutput = blocked.watching((topic, ...source) =>
-    Effect.map(outputs.ensure(topic, ...source), (problem) => problem ?? refillGate.whyClosed(topic))
+  const whyOtherKeys = makeKeyGate({ flow, controlLog }, (source) => topics.find(source))
+  const ensureOutput = blocked.watching((topic, source, partition) =>
+    Effect.map(
+      outputs.ensure(topic, source, partition),
+      (problem) => problem ?? refillGate.whyClosed(topic) ?? whyOtherKeys(source)
+    )
   )
   return { topics, guards, outputs, ensureOutput, maskGate, refillGate, blocked, deliveryLimit, recordsAtStart }
 })

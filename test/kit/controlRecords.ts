@@ -31,6 +31,7 @@ export {
   SyncedOffsetsRecord,
   WithheldOffsetsRecord
 } from "../../src/flow/state/groups.ts"
+export { KeyFingerprintRecord } from "../../src/flow/state/keyFingerprints.ts"
 export { DeadLetterStartRecord, SourceEndRecord } from "../../src/flow/state/knownEnds.ts"
 export {
   UnmappedEndRecord,

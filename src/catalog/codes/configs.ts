@@ -65,7 +65,7 @@ export const CONFIG_FINDINGS = {
     headline: ({ target, topics }) => `"${target}" may have missed tombstones of ${topics}`,
     remedy: "Compare the keys with the command keys",
     about:
-      "A compacted topic may have waited longer than its `delete.retention.ms` to be mirrored, so the standby may have missed tombstones. Or the topic was purged, which deletes keys without tombstones. Raising the retention of a `compact,delete` topic can cause the finding too, for keys that had expired only on the source. Compare the keys with `onceover keys`. A planned `promote` and `reverse` do that by themselves. A comparison reads the whole topic, so run `keys` before the downtime if the topic is large. `keys` does not support modules, routers, filters, masked keys, renamed topics with translated schema ids, or a topic that several flows write to. There, `verify` reports the keys of missed tombstones as stale, and a purge gets only the warning `copy-starts-earlier`."
+      "A compacted topic may have waited longer than its `delete.retention.ms` to be mirrored, so the standby may have missed tombstones. Or the topic was purged, which deletes keys without tombstones. Raising the retention of a `compact,delete` topic can cause the finding too, for keys that had expired only on the source. Compare the keys with `onceover keys`. A planned `promote` and `reverse` do that by themselves. A comparison reads the whole topic, so run `keys` before the downtime if the topic is large. `keys` does not support modules, or a topic that several flows write to. It supports routers, filters and renamed topics with translated schema ids only in a flow that has a `Mask` or places records by key. If masked keys cannot be compared, the finding has the steps that replace the copy. In the other cases, `verify` reports the keys of missed tombstones as stale, and a purge gets only the warning `copy-starts-earlier`."
   },
   "deleted-keys": {
     ...STATE,
@@ -74,7 +74,7 @@ export const CONFIG_FINDINGS = {
     headline: ({ target, topics }) => `"${target}" still has deleted keys of ${topics}`,
     remedy: "List them with the command keys, which prints how to remove them",
     about:
-      "Keys of a compacted topic have a value on the standby and no record on the primary, so they would come back at a failover. Stop the topic's producers, and write the tombstones again with `onceover keys --delete`. If the producers cannot stop before a `reverse`, run it with `--allow deleted-keys`, and delete the keys at the failback."
+      "Keys of a compacted topic have a value on the standby and no record on the primary, so they would come back at a failover. Stop the topic's producers, and write the tombstones again with `onceover keys --delete`. For a [derived copy](mirrored.md#deleted-keys), stop or pause the flow instead. If the producers cannot stop before a `reverse`, run it with `--allow deleted-keys`, and delete the keys at the failback."
   },
   "clusters-irreversible": {
     ...APPLICATION,

@@ -2,7 +2,10 @@
 import type { ResolvedFlow } from "../../config/types.ts"
 import { pluralize } from "../../util/plural.ts"
 import { makeCommand } from "../../flow/findings/commandText.ts"
-import { aboutTopic, type Finding, makeFinding } from "../../flow/findings/finding.ts"
+import { aboutTopic, type Finding, makeFinding, type Remedy } from "../../flow/findings/finding.ts"
+import { makeTopicDeletion } from "../../flow/findings/adminCommand.ts"
+import { toSteps } from "../../flow/findings/remedy.ts"
+import { mayDeleteInCopy } from "../../sync/configs/keyRelation.ts"
 import { knownOr } from "../../flow/findings/observed.ts"
 import {
   type CompactedTopic,
@@ -15,6 +18,13 @@ import type { JudgedStarts } from "./startFindings.ts"
 
 const makeKeysCommand = (file: string, flow: ResolvedFlow, topic: string, deletes: boolean) =>
   makeCommand("keys", file, { flow: (flow.reverses ?? flow).name, topic, delete: deletes })
+
+/** A new copy gets only the keys that the source has. */
+export const adviseNewCopy = (file: string, { target, targetAddress }: CompactedTopic): ReadonlyArray<Remedy> =>
+  toSteps("To replace the copy, stop the flow, and save any records that only the copy has. After that", [
+    makeTopicDeletion(targetAddress, [target]),
+    makeCommand("run", file, { "until-caught-up": true })
+  ])
 
 export const reportDeletedKeys = (file: string, flow: ResolvedFlow, topic: string, count: number): Finding =>
   makeFinding(
@@ -34,13 +44,26 @@ export const reportDeletedKeys = (file: string, flow: ResolvedFlow, topic: strin
     }
   )
 
+/** The same, with the remedies that fit the kind of copy. */
+export const reportComparedKeys = (file: string, flow: ResolvedFlow, topic: CompactedTopic, count: number): Finding => {
+  const finding = reportDeletedKeys(file, flow, topic.source, count)
+  if (topic.keys === "same") return finding
+  const command = makeKeysCommand(file, flow, topic.source, true)
+  const remedies = topic.keys === "derived" && mayDeleteInCopy(flow)
+    ? [{ text: "To delete them from the copy, while the flow writes nothing there", command }]
+    : adviseNewCopy(file, topic)
+  return { ...finding, remedies }
+}
+
 export const needsKeyComparison = (topic: CompactedTopic): boolean =>
   topic.check.deletedKeys > 0 || isCheckExpired(topic, topic.readAtMs)
 
-const reportUncompared = (file: string, flow: ResolvedFlow, topic: string, reason: string): Finding => {
+const reportUncompared = (file: string, flow: ResolvedFlow, topic: CompactedTopic, reason: string): Finding => {
   const message = `${reason}, so keys that were deleted on "${flow.source}" may still have a value on "${flow.target}"`
-  const remedies = [{ text: "To compare the keys", command: makeKeysCommand(file, flow, topic, false) }]
-  return makeFinding("keys-not-compared", aboutTopic(topic), message, { remedies })
+  const remedies = topic.keys === "untraceable"
+    ? adviseNewCopy(file, topic)
+    : [{ text: "To compare the keys", command: makeKeysCommand(file, flow, topic.source, false) }]
+  return makeFinding("keys-not-compared", aboutTopic(topic.source), message, { remedies })
 }
 
 export const findMissedTombstones = (
@@ -51,10 +74,10 @@ export const findMissedTombstones = (
   topics.filter(needsKeyComparison).map((topic) => {
     const { check, source } = topic
     const tombstoneMs = findTombstoneLifetime(topic)
-    if (check.deletedKeys > 0) return reportDeletedKeys(file, flow, source, check.deletedKeys)
+    if (check.deletedKeys > 0) return reportComparedKeys(file, flow, topic, check.deletedKeys)
     const lifetime = tombstoneMs > 0 ? ` (${tombstoneMs})` : ""
     const reason = `${source} may have waited longer than its delete.retention.ms${lifetime} to be mirrored`
-    return reportUncompared(file, flow, source, reason)
+    return reportUncompared(file, flow, topic, reason)
   })
 
 /**
@@ -66,12 +89,12 @@ export const findPurgedKeys = (
   starts: ReadonlyArray<JudgedStarts>
 ): { readonly findings: ReadonlyArray<Finding>; readonly rest: ReadonlyArray<JudgedStarts> } => {
   const purged = new Set(starts.filter(({ onlyOnTarget }) => onlyOnTarget?.kept).map(({ topic }) => topic))
-  const topics = knownOr(compacted, []).filter(({ source }) => purged.has(source))
+  const topics = knownOr(compacted, []).filter(({ keys, source }) => keys !== "untraceable" && purged.has(source))
   const names = new Set(topics.map(({ source }) => source))
   return {
     findings: topics.filter((topic) => !hasComparedStarts(topic) && !needsKeyComparison(topic))
-      .map(({ source }) =>
-        reportUncompared(file, flow, source, `the start of the compacted topic ${source} was deleted`)
+      .map((topic) =>
+        reportUncompared(file, flow, topic, `the start of the compacted topic ${topic.source} was deleted`)
       ),
     rest: starts.map((one) => names.has(one.topic) ? { ...one, onlyOnTarget: {} } : one)
   }

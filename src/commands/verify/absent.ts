@@ -1,21 +1,21 @@
 /**
- * `verify --absent`: proves that no source record's value at some paths is in that record's copy.
+ * `verify --absent`: proves that no source record's value at some paths is in that record's copy, and none that a mask hashes.
  *
  * The comparison proves that the target has what the transforms make of each record, and unmatchedRecords.ts that it has nothing
  * else. So it is enough to search their result, whatever paths they name themselves. Nothing here keeps or reports a value.
  */
 import type { ResolvedFlow } from "../../config/types.ts"
 import { EMPTY_CHAIN, type TransformChain } from "../../mirror/transforms/chain.ts"
-import { type Document, hasKeySchema, findDocument, readDocument } from "../../mirror/transforms/fields/documents.ts"
-import { type FieldPath, parsePath } from "../../mirror/transforms/fields/paths.ts"
-import { FieldRules } from "../../mirror/transforms/fields/rules.ts"
+import { findDocument } from "../../mirror/transforms/fields/documents.ts"
+import { parsePath } from "../../mirror/transforms/fields/paths.ts"
 import { RegistryUnavailable, type SourceSchemas } from "../../mirror/transforms/fields/sourceSchemas.ts"
 import { UnreadableDocument } from "../../mirror/transforms/fields/unreadable.ts"
-import { nameBeforeRouting } from "../../mirror/transforms/routed.ts"
 import { copyRecord, type MirrorRecord, type TransformOutcome } from "../../mirror/transforms/transform.ts"
 import { waitForSchemas } from "../../mirror/transforms/withFields.ts"
-import type { MirroredTopic } from "../../topics/selectTopics.ts"
-import { type CopyPart, type FieldValue, findOccurrence } from "./occurrences.ts"
+import { listTopicMasks } from "../../mirror/transforms/topicTransforms.ts"
+import { type FoundValue, listAll, listInKey, listInValue, type ListValues, makeLister } from "./fieldValues.ts"
+import { HashedValues, type Recurrence } from "./hashedValues.ts"
+import { type Copy, type CopyPart, findOccurrence } from "./occurrences.ts"
 import { comparesContents } from "./repeatable.ts"
 
 /** A source record whose copy has the value. */
@@ -35,11 +35,18 @@ export interface AbsentPath {
   readonly leaks: ReadonlyArray<Leak>
 }
 
+export type TopicRecurrence = Recurrence & Pick<Leak, "flow" | "topic">
+
 export interface AbsenceReport {
-  /** The copies are equal, every path has matched, and none of its values is in a copy. */
+  /** The copies are equal, every path has matched, none of its values is in a copy, and no hashed value recurs but by chance. */
   readonly isProven: boolean
   readonly isCopyEqual: boolean
   readonly paths: ReadonlyArray<AbsentPath>
+  /** Whether any record had a key or a field that a mask hashes. */
+  readonly hasHashedValues: boolean
+  readonly recurrences: ReadonlyArray<TopicRecurrence>
+  /** The public topics that have values which are no documents, and so have no paths. */
+  readonly unreadPublicTopics: ReadonlyArray<string>
   /** Why some records could not be searched. */
   readonly problems: ReadonlyArray<string>
   /** The flows' dead-letter topics. The proof does not cover them, and an earlier run may have written whole records there. */
@@ -47,65 +54,25 @@ export interface AbsenceReport {
 }
 
 const LISTED_PER_TOPIC = 3
-const QUOTE = 0x22
 
-interface Found extends FieldValue {
-  readonly isBlank: boolean
-}
+const toTexts = (values: ReadonlyArray<FoundValue>): ReadonlySet<string> => new Set(values.map(({ text }) => text))
 
-/** Lists the plain values at a path, or without one in a whole document. A map's keys are values too. */
-const makeLister = (path: FieldPath | null): (document: Document) => ReadonlyArray<Found> => {
-  let found: Array<Found> = []
-  let bytes: Buffer
-  let isJson = false
-  /** A JSON string's bytes keep its producer's escapes. Its quotes are left out, so that it is found inside another string. */
-  const slice = (from: number, to: number): Buffer =>
-    isJson && bytes[from] === QUOTE ? bytes.subarray(from + 1, to - 1) : bytes.subarray(from, to)
-  const rules = new FieldRules({
-    paths: path === null ? [] : [path],
-    unlisted: "copy",
-    whole: path === null ? "report" : "select",
-    hidesUndeclared: true,
-    onValue: (text, from, to, isBlank) => void found.push({ text, bytes: slice(from, to), isBlank })
-  })
-  return (document) => {
-    found = []
-    bytes = document.bytes
-    isJson = document.format === "json"
-    readDocument(rules, document)
-    return found
-  }
-}
-
-const listAll = makeLister(null)
-
-/** A copy need not be a document. Its bytes are searched in any case. */
-const listTexts = (list: () => ReadonlyArray<Found>): ReadonlySet<string> => {
-  try {
-    return new Set(list().map(({ text }) => text))
-  } catch (error) {
-    if (error instanceof UnreadableDocument) return new Set()
-    throw error
-  }
-}
-
-const listKeyValues = (copy: MirrorRecord, schemas: SourceSchemas | null): ReadonlyArray<Found> => {
-  const { key } = copy
-  if (key === null) return []
-  const isOtherData = key[0] === 0 && !hasKeySchema(copy, key, schemas)
-  return isOtherData ? [] : listAll(findDocument(copy, "key", key, schemas))
+interface WatchedTopic extends Pick<Leak, "flow" | "topic"> {
+  readonly hashed: HashedValues
+  /** The file lets its records pass unchanged, so they may have any format. */
+  readonly isPublic: boolean
 }
 
 class WatchedPath {
   readonly path: string
-  readonly list: ReturnType<typeof makeLister>
+  readonly list: ListValues
   hasMatched = false
   /** By flow and topic. */
   readonly #leaks = new Map<string, Array<Leak>>()
 
   constructor(path: string) {
     this.path = path
-    this.list = makeLister(parsePath(path, 0, "report"))
+    this.list = makeLister([parsePath(path, 0, "report")])
   }
 
   /** The comparison may read a record twice. */
@@ -126,6 +93,8 @@ export class AbsenceCheck {
   /** The first of each kind in each flow and topic. */
   readonly #problems = new Map<string, string>()
   readonly #deadLetterTopics = new Set<string>()
+  readonly #topics: Array<WatchedTopic> = []
+  readonly #unreadPublicTopics = new Set<string>()
 
   constructor(paths: ReadonlyArray<string>) {
     this.#paths = [...new Set(paths)].map((path) => new WatchedPath(path))
@@ -134,7 +103,6 @@ export class AbsenceCheck {
   /** Returns a chain that searches each result of the given one. */
   watch(
     flow: ResolvedFlow,
-    topics: ReadonlyArray<MirroredTopic>,
     chain: TransformChain | null,
     schemas: SourceSchemas | null
   ): TransformChain | null {
@@ -146,15 +114,22 @@ export class AbsenceCheck {
       )
       return chain
     }
-    const sourceNames = new Map(topics.map((topic) => [nameBeforeRouting(topic), topic.source]))
+    const watched = new Map<string, WatchedTopic>()
+    const watchTopic = ({ sourceTopic, topic }: MirrorRecord): WatchedTopic => {
+      const masks = listTopicMasks(flow, sourceTopic, topic)
+      const isPublic = masks.length > 0 && masks.every(({ params }) => params === "public")
+      const added = { flow: flow.name, topic: sourceTopic, hashed: new HashedValues(masks), isPublic }
+      this.#topics.push(added)
+      return added
+    }
     const { apply, route } = chain ?? EMPTY_CHAIN
     const search = (source: MirrorRecord, outcome: TransformOutcome): TransformOutcome | Promise<TransformOutcome> => {
       const isDeadLettered = outcome.kind === "failed" && flow.deadLetter?.content === "record"
       const copy = outcome.kind === "keep" ? outcome.record : isDeadLettered ? source : null
       if (copy === null) return outcome
-      const topic = sourceNames.get(source.topic) ?? source.topic
+      const topic = watched.getOrInsertComputed(source.sourceTopic, () => watchTopic(source))
       return waitForSchemas((record) => {
-        this.#search({ flow: flow.name, topic }, record, copy, schemas)
+        this.#search(topic, record, copy, schemas)
         return outcome
       })(source)
     }
@@ -181,45 +156,49 @@ export class AbsenceCheck {
   report(isCopyEqual: boolean): AbsenceReport {
     const paths = this.#paths.map((path) => path.report())
     const problems = [...this.#problems.values()]
-    const isProven = isCopyEqual && problems.length === 0 &&
-      paths.every(({ hasMatched, leaks }) => hasMatched && leaks.length === 0)
-    return { isProven, isCopyEqual, paths, problems, unsearchedTopics: [...this.#deadLetterTopics] }
+    const recurrences = this.#topics.flatMap(({ flow, hashed, topic }) =>
+      hashed.list().map((recurrence) => ({ flow, topic, ...recurrence }))
+    )
+    return {
+      isProven: isCopyEqual && problems.length === 0 && recurrences.every(({ isChance }) => isChance) &&
+        paths.every(({ hasMatched, leaks }) => hasMatched && leaks.length === 0),
+      isCopyEqual,
+      paths,
+      hasHashedValues: this.#topics.some(({ hashed }) => hashed.hasValues),
+      recurrences,
+      unreadPublicTopics: [...this.#unreadPublicTopics],
+      problems,
+      unsearchedTopics: [...this.#deadLetterTopics]
+    }
   }
 
-  #search(
-    where: Pick<Leak, "flow" | "topic">,
-    source: MirrorRecord,
-    copy: MirrorRecord,
-    schemas: SourceSchemas | null
-  ): void {
+  #search(watched: WatchedTopic, source: MirrorRecord, copy: MirrorRecord, schemas: SourceSchemas | null): void {
+    const { flow, hashed, isPublic, topic } = watched
     const { offset, partition, value } = source
-    if (value === null) return
     try {
-      const document = findDocument(source, "value", value, schemas)
-      const listInCopy = (list: WatchedPath["list"]) =>
-        listTexts(() => copy.value === null ? [] : list(findDocument(copy, "value", copy.value, schemas)))
-      const decoded = {
+      const decoded: Copy = {
         ...copy,
-        keyTexts: listTexts(() => listKeyValues(copy, schemas)),
-        valueTexts: listInCopy(listAll)
+        keyTexts: toTexts(listInKey(copy, schemas, listAll)),
+        valueTexts: toTexts(listInValue(copy, schemas, listAll)),
+        pathTexts: new Set()
       }
+      const document = value === null ? null : findDocument(source, "value", value, schemas)
       for (const path of this.#paths) {
-        const found = path.list(document)
+        const found = document === null ? [] : path.list(document)
         path.hasMatched ||= found.length > 0
         // A blank shows nothing, even where it happens to be the source's value.
         const values = found.filter(({ isBlank }) => !isBlank)
         const part = values.length === 0
           ? null
-          : findOccurrence(values, { ...decoded, pathTexts: listInCopy(path.list) })
-        if (part !== null) path.addLeak({ ...where, partition, offset, part })
+          : findOccurrence(values, { ...decoded, pathTexts: toTexts(listInValue(copy, schemas, path.list)) })
+        if (part !== null) path.addLeak({ flow, topic, partition, offset, part })
       }
+      hashed.search(source, copy, decoded, schemas)
     } catch (error) {
       if (!(error instanceof UnreadableDocument || error instanceof RegistryUnavailable)) throw error
-      const problem = `${where.topic}-${partition} offset ${offset} could not be searched: ${error.message}`
-      this.#problems.getOrInsert(
-        JSON.stringify([where.flow, where.topic, error instanceof RegistryUnavailable]),
-        problem
-      )
+      if (isPublic && error instanceof UnreadableDocument) return void this.#unreadPublicTopics.add(topic)
+      const problem = `${topic}-${partition} offset ${offset} could not be searched: ${error.message}`
+      this.#problems.getOrInsert(JSON.stringify([flow, topic, error instanceof RegistryUnavailable]), problem)
     }
   }
 }

@@ -75,7 +75,9 @@ const restoreForeign = Effect.fnUntraced(function*(
   const [source] = sources
   if (source === undefined || all.length === kept.length || !isFlowAlone(comparison, target, sources)) return [...kept]
   const isKept = new Set(kept)
-  const explained = fromOffsets(all.filter((one) => !isKept.has(one)).map(({ offset }) => offset))
+  const mayBeOwn = ({ parts }: MatchCandidate): boolean =>
+    parts.value === null && comparison.hasOwnTombstones?.(source.topic) === true
+  const explained = fromOffsets(all.filter((one) => !isKept.has(one) && !mayBeOwn(one)).map(({ offset }) => offset))
   const foreign = yield* comparison.findForeign?.(source, target, explained, { areRecords: true }) ??
     Effect.succeed(EMPTY)
   return all.filter((one) => isKept.has(one) || contains(foreign, one.offset))

@@ -29,9 +29,9 @@ const PREFIX_BYTES = 4
 /** Numbers are more alike than words. */
 const MIN_NUMBER_BYTES = 5
 
-const isBoolean = (text: string): boolean => text === "true" || text === "false"
+export const isBoolean = (text: string): boolean => text === "true" || text === "false"
 
-const isDistinctive = (text: string): boolean =>
+export const isDistinctive = (text: string): boolean =>
   !isBoolean(text) && Buffer.byteLength(text) >= (/^[\d.-]+$/.test(text) ? MIN_NUMBER_BYTES : PREFIX_BYTES)
 
 /** These occur by chance inside hashes, ids and timestamps, so they count only as a word of their own. */

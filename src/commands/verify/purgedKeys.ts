@@ -47,8 +47,8 @@ export const addPurgedKeys = Effect.fnUntraced(function*(
   const selected = topics.filter(({ source }) => purged.has(source))
   const { checks, deletedKeys } = yield* comparePurgedKeys(parts, records, selected)
   const partitions = reports.map((report) => {
-    const byPartition = deletedKeys.get(report.sourceTopics.join())
-    return byPartition === undefined ? report : addKeys(omitKept(report), byPartition[report.partition] ?? [])
+    const own = deletedKeys.get(report.sourceTopics.join())?.filter(({ partition }) => partition === report.partition)
+    return own === undefined ? report : addKeys(omitKept(report), own.map(({ key }) => key))
   })
   return { checks, partitions }
 })

@@ -213,6 +213,8 @@ export interface Comparison {
   /** The offset map between two partitions, if it can be read. It tells equal records apart when ranges are aligned. */
   readonly findRuns?: (source: ComparedRange, target: TargetRange) => Effect.Effect<MappedCopies | null>
   readonly findForeign?: FindForeign
+  /** Whether `keys --delete` may have written tombstones to the copy of this source topic. The offset map does not list those. */
+  readonly hasOwnTombstones?: (topic: string) => boolean
   /** Measures and judges the records that only one of two logs has, because the other starts later. */
   readonly starts: {
     readonly measure: (

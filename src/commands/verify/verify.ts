@@ -19,6 +19,7 @@ import type { ControlLog } from "../../flow/control/controlLog.ts"
 import type { ControlRecords } from "../../flow/control/recordKind.ts"
 import { findDeadLetterStart } from "../../progress/lag/deadLetteredOffsets.ts"
 import { type CopyChange, listUncomparedChanges, makeComparedRecord } from "../../sync/configs/changedCopies.ts"
+import { mayDeleteInCopy, mayDeriveKeys } from "../../sync/configs/keyRelation.ts"
 import { listFirst } from "../../util/text.ts"
 import type { ConnectedFlow } from "../../topics/connectedFlow.ts"
 import type { MirroredTopic } from "../../topics/selectTopics.ts"
@@ -286,6 +287,8 @@ const openComparison = Effect.fnUntraced(
     const target = makeReading("target", true)
     const sourceIds = new Map(allTopics.map((topic) => [topic.source, topic.sourceId]))
     const [findRuns, findOpposite] = [makeRunsFinder(map), yield* openOppositeRuns(clusters, topics, records)]
+    const derived = topics.filter((topic) => mayDeleteInCopy(flow) && mayDeriveKeys(flow, topic))
+    const deletedInCopy = new Set(derived.map(({ source }) => source))
     return {
       source: makeReading("source", flow.isolationLevel === "read_committed"),
       target,
@@ -295,6 +298,7 @@ const openComparison = Effect.fnUntraced(
       otherWriters: plan.otherWriters,
       findRuns,
       findForeign: yield* makeForeignSearch({ flow, target: clusters.target, records, topics }, map),
+      hasOwnTombstones: (topic) => deletedInCopy.has(topic),
       starts: {
         measure: makeStartMeasure({ records, findRuns, findOpposite }),
         judge: yield* makeStartJudge(clusters, flow, records, topics)
@@ -349,7 +353,7 @@ const verifyFlow = Effect.fnUntraced(function*(run: Run): Effect.fn.Return<Verif
   if (topics.length === 0) return reportEmptySelection(selection)
   const chain = absence === null
     ? transforms
-    : absence.watch(flow, allTopics, transforms, yield* openFieldSchemas(config, flow, transforms))
+    : absence.watch(flow, transforms, yield* openFieldSchemas(config, flow, transforms))
 
   // The verified prefixes and the changes of the copies must be read before the plan reads the end offsets.
   const schemas = flow.schemas === null ? null : yield* openSchemaCheck(session, { topics: () => allTopics, clusters })

@@ -184,6 +184,8 @@ export interface FlowProcess {
   readonly address: ProcessAddress
   /** Null if it announces nothing. */
   readonly reach: AnnouncedReach | null
+  /** Empty if it announces nothing. */
+  readonly settings: SharedSettings
 }
 
 const REBALANCE_POLL_MS = 200
@@ -212,7 +214,8 @@ export const listProcesses = (
         id: member?.id ?? null,
         protocol: member?.protocol ?? 0,
         address: { instance: reach?.instance ?? null, host: clientHost, url: null, ...member?.address },
-        reach
+        reach,
+        settings: member?.settings ?? {}
       }
     })
   }).pipe((list) => orIfDenied(list, null))

@@ -13,6 +13,12 @@ export const makeAdminCommand = (
   options: CommandOptions
 ): CommandWords => [tool, ...toConnectionWords(cluster), ...toOptionWords(options)]
 
+/** The tool takes a regular expression. */
+export const makeTopicDeletion = (cluster: ClusterAddress, topics: Iterable<string>): CommandWords => {
+  const topic = Array.from(topics, (name) => name.replaceAll(".", "[.]")).join("|")
+  return makeAdminCommand("kafka-topics.sh", cluster, { delete: true, topic })
+}
+
 export const makeGroupCommand = (kind: GroupKind, cluster: ClusterAddress, options: CommandOptions): CommandWords =>
   makeAdminCommand(kind === "share" ? "kafka-share-groups.sh" : "kafka-consumer-groups.sh", cluster, options)
 

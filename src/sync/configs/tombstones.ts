@@ -8,27 +8,30 @@
  * the topic begins a new "turn", and a check holds only in its own.
  */
 import { Clock, Effect } from "effect"
-import { isPlacedByKey } from "../../config/partitioning.ts"
+import type { ResolvedFlow } from "../../config/types.ts"
 import { describeTopicConfigs, valuesOf } from "../../kafka/admin/describeConfigs.ts"
 import { listReachableLastStableOffsets, listReachableStartOffsets } from "../../kafka/admin/listOffsets.ts"
-import { isSameCluster } from "../../config/sameCluster.ts"
-import { masksKey, mayReroute } from "../../config/transforms.ts"
-import type { ResolvedConfig, ResolvedFlow, TransformSpec } from "../../config/types.ts"
-import { traceTransforms } from "../../mirror/transforms/topicTransforms.ts"
-import type { Cluster } from "../../kafka/wire/cluster.ts"
+import type { Cluster, TopicMetadata } from "../../kafka/wire/cluster.ts"
+import type { ClusterAddress } from "../../kafka/wire/clusterAddress.ts"
 import { partitionNames } from "../../kafka/wire/partitionName.ts"
 import { readCommands } from "../../flow/state/flowCommands.ts"
-import type { ControlRecords } from "../../flow/control/recordKind.ts"
+import type { ControlRecord, ControlRecords } from "../../flow/control/recordKind.ts"
 import type { FlowState } from "../../flow/status/flowState.ts"
 import type { PeriodicCheck } from "../../flow/status/periodicCheck.ts"
 import type { ConnectedFlow } from "../../topics/connectedFlow.ts"
 import type { MirroredTopic } from "../../topics/selectTopics.ts"
 import { CLEANUP_POLICY } from "../../topics/topicLimits.ts"
-import { loopsBack, mayWriteTo } from "../../topics/topology.ts"
+import { type KeyRelation, makeKeyRelation, mayDeriveKeys } from "./keyRelation.ts"
+import { findTargetId } from "../../flow/state/routes.ts"
+import { wasRecreated } from "../../kafka/wire/topicId.ts"
 import { countTurns, findEarlierRecords } from "./configHistory.ts"
 import { findTombstoneCheck, planTombstoneCheck, type TombstoneCheck } from "../../flow/state/comparisons.ts"
 
-export interface CompactedTopic extends MirroredTopic {
+interface TrackedTopic extends MirroredTopic {
+  readonly keys: KeyRelation
+}
+
+export interface CompactedTopic extends TrackedTopic {
   /** delete.retention.ms. */
   readonly tombstoneMs: number
   /** How long the source keeps a key that is not deleted. */
@@ -39,6 +42,8 @@ export interface CompactedTopic extends MirroredTopic {
   readonly starts: ReadonlyArray<number>
   readonly readAtMs: number
   readonly check: TombstoneCheck
+  /** For remedies. */
+  readonly targetAddress: ClusterAddress
 }
 
 export type KeyedFlow = Pick<ConnectedFlow, "config" | "flow" | "clusters">
@@ -47,24 +52,6 @@ const WATCH_INTERVAL_MS = 30_000
 /** Every start reads the whole control topic, so a check is renewed only a few times per delete.retention.ms. */
 const RENEWALS = 10
 const MIN_RENEWAL_MS = 60_000
-
-/** The transforms that let every record and tombstone pass. Of these, only Mask can change a key. */
-const PASSING_TYPES: ReadonlyArray<string> = ["InsertHeader", "DropHeaders", "RenameHeader", "MaskJson", "Mask"]
-
-const keepsKeys = (spec: TransformSpec): boolean => PASSING_TYPES.includes(spec.type) && !masksKey(spec)
-
-/** A router or a module counts for every topic of the flow, because it may add another topic's keys to this one's copy. */
-const transformsKeepKeys = (flow: ResolvedFlow, { target }: MirroredTopic): boolean =>
-  !flow.transforms.some(mayReroute) &&
-  traceTransforms(flow, target).every(({ selects, spec }) => selects === "none" || keepsKeys(spec))
-
-/** Whether the target should have exactly the source's keys, in the same partitions. */
-export const hasSameKeys = (config: ResolvedConfig, flow: ResolvedFlow, topic: MirroredTopic): boolean =>
-  transformsKeepKeys(flow, topic) && (flow.schemas?.mode !== "translate-ids" || topic.source === topic.target) &&
-  !isPlacedByKey(flow) && !loopsBack(config, flow, topic.source) &&
-  !config.flows.some((one) =>
-    one.name !== flow.name && isSameCluster(config, one.target, flow.target) && mayWriteTo(config, one, topic.target)
-  )
 
 /** Raising delete.retention.ms does not bring back a tombstone, so the lowest value since the check applies. */
 export const findTombstoneLifetime = ({ check, tombstoneMs }: CompactedTopic): number =>
@@ -79,7 +66,7 @@ export const isCheckExpired = (topic: CompactedTopic, wallMs: number): boolean =
 export const hasComparedStarts = ({ check, starts }: CompactedTopic): boolean =>
   starts.every((start, partition) => start === (check.starts?.[partition] ?? 0))
 
-const selectCompacted = Effect.fnUntraced(function*(source: Cluster, topics: ReadonlyArray<MirroredTopic>) {
+const selectCompacted = Effect.fnUntraced(function*(source: Cluster, topics: ReadonlyArray<TrackedTopic>) {
   const keys = [CLEANUP_POLICY, "delete.retention.ms", "retention.ms"]
   const described = yield* describeTopicConfigs(source, topics.map((topic) => topic.source), keys)
   return topics.flatMap((topic) => {
@@ -100,7 +87,12 @@ export const readCompactedTopics = Effect.fnUntraced(function*(
   records: ControlRecords,
   mirrored: ReadonlyArray<MirroredTopic>
 ) {
-  const topics = yield* selectCompacted(source, mirrored.filter((topic) => hasSameKeys(config, flow, topic)))
+  const relateKeys = makeKeyRelation(config, flow, records)
+  const tracked = mirrored.flatMap((topic) => {
+    const keys = relateKeys(topic)
+    return keys === null ? [] : [{ ...topic, keys }]
+  })
+  const topics = yield* selectCompacted(source, tracked)
   if (topics.length === 0) return []
   const readAtMs = yield* Clock.currentTimeMillis
   const { found } = yield* listReachableLastStableOffsets(source, topics)
@@ -114,8 +106,10 @@ export const readCompactedTopics = Effect.fnUntraced(function*(
     const turn = countTurns(flow, records, topic.source)
     const own = findTombstoneCheck(records, topic.source, turn)
     if (own !== undefined) return own
-    // No flow has watched the new primary's delete.retention.ms since the promotion, so any of its tombstones may be gone.
-    const since = inheriting.has(topic)
+    // No flow has watched the new primary's delete.retention.ms since the promotion, so any of its tombstones may be gone. The
+    // same holds for a derived copy that was written without a check, as releases up to 0.13.0 did.
+    const isUnwatched = topic.keys !== "same" && findTargetId(records, topic.target, topic.sourceId) !== undefined
+    const since = inheriting.has(topic) || isUnwatched
       ? { atMs: 0, tombstoneMs: 0 }
       : { atMs: readAtMs, tombstoneMs: topic.tombstoneMs }
     return { turn, ends: [], deletedKeys: 0, ...since }
@@ -125,9 +119,30 @@ export const readCompactedTopics = Effect.fnUntraced(function*(
     readAtMs,
     ends: partitionNames(topic.source, topic.partitions).map((name) => found.get(name) ?? -1),
     starts: partitionNames(topic.source, topic.partitions).map((name) => starts.get(name) ?? -1),
-    check: findCheck(topic)
+    check: findCheck(topic),
+    targetAddress: target.address
   }))
 })
+
+/**
+ * A new copy has missed no tombstone. The topic refresh stores that for a derived one, because `run --until-caught-up` may end before
+ * the watch has begun, and because a replacement is the only remedy for some of them.
+ */
+export const planFirstChecks = (
+  flow: ResolvedFlow,
+  records: ControlRecords,
+  topics: ReadonlyArray<MirroredTopic>,
+  onTarget: ReadonlyMap<string, TopicMetadata>,
+  wallMs: number
+): ReadonlyArray<ControlRecord> => {
+  const isNew = ({ source, sourceId, target }: MirroredTopic): boolean => {
+    const [storedId, id] = [findTargetId(records, target, sourceId), onTarget.get(target)?.id]
+    if (storedId === undefined) return findTombstoneCheck(records, source, 0) === undefined
+    return id === undefined || wasRecreated(storedId, id)
+  }
+  return topics.filter((topic) => mayDeriveKeys(flow, topic) && isNew(topic))
+    .map(({ source }) => planTombstoneCheck(source, { turn: 0, atMs: wallMs, ends: [], deletedKeys: 0 }))
+}
 
 /** The check to store once the flow has mirrored up to the `sample`'s end offsets, or null. An expired one stays expired. */
 export const renewCheck = (topic: CompactedTopic, sample: CompactedTopic): TombstoneCheck | null => {
@@ -142,7 +157,7 @@ export const renewCheck = (topic: CompactedTopic, sample: CompactedTopic): Tombs
   }
 }
 
-const isMirrored = (state: FlowState, { ends, partitions, source }: CompactedTopic): boolean =>
+export const isMirrored = (state: FlowState, { ends, partitions, source }: CompactedTopic): boolean =>
   partitionNames(source, partitions).every((name, n) => (state.partitions.get(name)?.position ?? 0) >= (ends[n] ?? 0))
 
 /** Renews the checks while the flow keeps up. Only the leader runs this. */

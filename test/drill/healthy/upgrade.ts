@@ -13,7 +13,7 @@ interface StoredFormats {
   readonly laterKinds: ReadonlyArray<string>
 }
 
-const KINDS_AFTER_0_9 = ["retention", "raised-retention"]
+const KINDS_AFTER_0_9 = ["retention", "raised-retention", "key-fingerprints"]
 const KINDS_AFTER_0_8 = ["expired-ends", "cohort", ...KINDS_AFTER_0_9]
 const FINGERPRINT_HEADER = "b"
 

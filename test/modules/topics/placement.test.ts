@@ -209,7 +209,7 @@ describe("placing by key", () => {
     )
   }
 
-  itVirtual("refuses to translate offsets, and to compare keys", () =>
+  itVirtual("refuses to translate offsets, but compares keys", () =>
     Effect.gen(function*() {
       const world = yield* makePlacedWorld({}, { "cleanup.policy": "compact" })
       world.produce(40)
@@ -218,8 +218,8 @@ describe("placing by key", () => {
       const translated = yield* world.command("offsets translate --group app")
       assert.include(translated.out + translated.err, "places records by key")
       const keys = yield* world.command("keys --topic orders")
-      assert.include(keys.out + keys.err, "or their partitions")
-      assert.deepStrictEqual([translated.code, keys.code], [1, 1])
+      assert.include(keys.out + keys.err, "no tombstone of orders was lost")
+      assert.deepStrictEqual([translated.code, keys.code], [1, 0])
     }))
 
   itVirtual("does not mirror a restored source's surviving records again", () =>

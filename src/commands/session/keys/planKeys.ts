@@ -1,5 +1,5 @@
 /** Compares one compacted topic's keys in the direction from its primary, and deletes those that only the standby has. */
-import { Clock, Effect } from "effect"
+import { Effect } from "effect"
 import { listDirections, oppositeOf } from "../../../config/reverseFlow.ts"
 import { findTopic } from "../../../kafka/admin/internalTopic.ts"
 import { connectFlow } from "../../../flow/connect.ts"
@@ -9,73 +9,20 @@ import { toTopicState } from "../../../flow/state/topicStates.ts"
 import { requireKnown } from "../../../flow/findings/observed.ts"
 import type { MirroredTopic } from "../../../topics/selectTopics.ts"
 import { readOppositeRecords } from "../../../topics/otherFlows.ts"
-import {
-  type CompactedTopic,
-  hasSameKeys,
-  type KeyedFlow,
-  readCompactedTopics
-} from "../../../sync/configs/tombstones.ts"
+import { type CompactedTopic, type KeyedFlow, readCompactedTopics } from "../../../sync/configs/tombstones.ts"
 import type { SendContext } from "../context.ts"
+import type { FlowSession } from "../flowSession.ts"
+import { readMapping } from "../read/flowParts.ts"
 import { compareKeys, readKeyContext } from "./compareKeys.ts"
-import { splitIntoChunks } from "../../../kafka/admin/chunkRequests.ts"
-import { listHighWatermarks } from "../../../kafka/admin/listOffsets.ts"
-import { makeProducer, produceWithin } from "../../../txn/producer/producer.ts"
-import { encodeBatch } from "../../../kafka/wire/batch/records.ts"
-import type { Cluster } from "../../../kafka/wire/cluster.ts"
-import { partitionName } from "../../../kafka/wire/partitionName.ts"
+import { adviseNewCopy } from "../../../checks/failover/keyFindings.ts"
+import { makeAdvisedError } from "../../../flow/findings/remedy.ts"
+import { listEndOffsets } from "../../../kafka/admin/listOffsets.ts"
+import { partitionNames } from "../../../kafka/wire/partitionName.ts"
+import { hasSameKeys, makeKeyRelation, mayDeleteInCopy } from "../../../sync/configs/keyRelation.ts"
+import { describeUntraceable } from "../../../sync/keys/derivedCopy.ts"
+import { pluralize } from "../../../util/plural.ts"
+import { type QuietTopic, writeTombstones } from "./writeTombstones.ts"
 import { planTombstoneCheck } from "../../../flow/state/comparisons.ts"
-
-// Writes tombstones to the primary, for keys that it no longer has. They change no value there, and reach the standby like
-// any other record. An application could give such a key a new value at any time, so the topic must not grow meanwhile.
-
-const QUIET_PERIOD = "2 seconds"
-const WRITE_TIMEOUT_MS = 30_000
-const BATCH_BYTES = 16_000
-const RECORD_OVERHEAD_BYTES = 16
-
-const findGrown = (source: Cluster, topic: CompactedTopic, expected: ReadonlyArray<number>) =>
-  Effect.map(
-    listHighWatermarks(source, [topic]),
-    (ends) => expected.findIndex((end, partition) => (ends.get(partitionName(topic.source, partition)) ?? 0) > end)
-  )
-
-/** `keys`: by partition, from a comparison that began at `topic.ends`. */
-const writeTombstones = Effect.fnUntraced(
-  function*(source: Cluster, topic: CompactedTopic, keys: ReadonlyArray<ReadonlyArray<Buffer>>) {
-    const producer = yield* makeProducer({ cluster: source, purpose: "keys" })
-    const ends = [...topic.ends]
-    yield* Effect.sleep(QUIET_PERIOD)
-    if ((yield* findGrown(source, topic, ends)) >= 0) {
-      const message = `nothing was changed: ${topic.source} has new records or an open transaction. ` +
-        "Stop its producers, and run the command again"
-      return yield* new CommandError({ what: message })
-    }
-    const timestamp = BigInt(yield* Clock.currentTimeMillis)
-    const batches = keys.flatMap((all, partition) =>
-      splitIntoChunks(all, (key) => key.length + RECORD_OVERHEAD_BYTES, BATCH_BYTES).map((chunk) => ({
-        chunk,
-        partition
-      }))
-    )
-    for (const { chunk, partition } of batches) {
-      const records = chunk.map((key, offset) => ({ offset, timestamp, key, value: null, headers: [] }))
-      const batch = { topic: topic.source, partition, bytes: encodeBatch(records, { codec: "none" }) }
-      const [outcome] = yield* produceWithin(producer, [batch], WRITE_TIMEOUT_MS)
-      if (outcome?.ok === false) {
-        return yield* new CommandError({
-          what: `could not write tombstones to ${topic.source}: ${outcome.error.message}`
-        })
-      }
-      const first = ends[partition] ?? 0
-      ends[partition] = first + chunk.length
-      if ((yield* findGrown(source, topic, ends)) < 0) continue
-      const message = `a producer has written to ${topic.source} during this command. Check that no tombstone in ` +
-        `partition ${partition}, from offset ${first} on, follows a new value of its key. Then stop the producer, and run the command again`
-      return yield* new CommandError({ what: message })
-    }
-  },
-  Effect.scoped
-)
 
 /** The direction that `reverse` will open for a promoted topic. */
 const connectOpposite = Effect.fnUntraced(
@@ -96,6 +43,31 @@ const connectOpposite = Effect.fnUntraced(
   }
 )
 
+/** Where the tombstones of the topic's deleted keys go. */
+const readQuietTopic = Effect.fnUntraced(function*({ clusters }: KeyedFlow, topic: CompactedTopic) {
+  if (topic.keys === "same") {
+    return {
+      cluster: clusters.source,
+      name: topic.source,
+      ends: topic.ends,
+      writers: "its producers"
+    } satisfies QuietTopic
+  }
+  const name = topic.target
+  const partitions = (yield* findTopic(clusters.target, name))?.partitions.length ?? 0
+  const found = yield* listEndOffsets(clusters.target, [{ source: name, partitions }], { readCommitted: true })
+  const ends = partitionNames(name, partitions).map((at) => found.get(at) ?? 0)
+  return { cluster: clusters.target, name, ends, writers: "or pause the flow" } satisfies QuietTopic
+})
+
+/** The topics that `keys` covers by default: the compacted ones whose tombstones the flow tracks. A flow that has not run has no copies. */
+export const readKeyedTopics = Effect.fnUntraced(function*(session: FlowSession) {
+  const { claims: { undecided }, controlLog, topics } = yield* readMapping(session)
+  const parts = { ...session, clusters: yield* session.clusters }
+  const records = controlLog.cached()
+  return { topics: records.size === 0 ? [] : yield* readCompactedTopics(parts, records, topics), undecided }
+})
+
 export const planKeyComparison = Effect.fnUntraced(
   function*(context: SendContext, named: MirroredTopic, deletes: boolean) {
     const { config, reader, sender } = context
@@ -105,7 +77,10 @@ export const planKeyComparison = Effect.fnUntraced(
     const { clusters, flow, mirrored, records } = isPromoted
       ? yield* connectOpposite(found)
       : { ...found, records: sender.records }
-    if (!hasSameKeys(config, found.flow, mirrored)) {
+    const isTracked = isPromoted
+      ? hasSameKeys(config, found.flow, mirrored)
+      : makeKeyRelation(config, flow, records)(mirrored) !== null
+    if (!isTracked) {
       return yield* refuse(
         `the flow may change the keys of ${named.source} or their partitions, or another flow writes to its copy. Use verify`
       )
@@ -115,7 +90,14 @@ export const planKeyComparison = Effect.fnUntraced(
     if (topic === undefined) {
       return yield* refuse(`${named.source} is not compacted on "${flow.source}", or its configs may not be described`)
     }
+    const refuseInCopy = (reason: string) =>
+      makeAdvisedError(CommandError, {
+        message: `nothing was changed: ${reason}`,
+        remedies: adviseNewCopy(config.path, topic)
+      })
+    if (topic.keys === "untraceable") return yield* refuseInCopy(describeUntraceable(topic))
     const apply = Effect.gen(function*() {
+      const quiet = yield* readQuietTopic(parts, topic)
       const { check, deleted, whyUncertain } = yield* compareKeys(yield* readKeyContext(parts, records, [topic]), topic)
       const writes = deletes && check.deletedKeys > 0
       if (writes && whyUncertain !== null) {
@@ -124,10 +106,16 @@ export const planKeyComparison = Effect.fnUntraced(
           "Run the command again once the mirror can read that topic"
         return yield* new CommandError({ what: message })
       }
-      if (writes) yield* writeTombstones(clusters.source, topic, deleted)
+      if (writes && topic.keys === "derived" && !mayDeleteInCopy(flow)) {
+        const keys = pluralize(deleted.length, "deleted key")
+        return yield* refuseInCopy(
+          `${topic.target} has ${keys}, but takes only mirrored records, because groups may move to it or its offsets are equal`
+        )
+      }
+      if (writes) yield* writeTombstones(quiet, deleted)
       const stored = writes ? { ...check, deletedKeys: 0 } : check
       if (!isPromoted) yield* sender.write([planTombstoneCheck(topic.source, stored)])
-      return { flow, deleted, count: check.deletedKeys }
+      return { flow, deleted, topic }
     })
     return { apply }
   }

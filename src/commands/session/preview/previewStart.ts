@@ -142,7 +142,7 @@ export const previewStart = Effect.fnUntraced(function*(
   for (const { reason, topic } of [...plan.selected.leftOut, ...plan.lookup.undecided]) {
     report("topic-left-out", `topic ${topic} is not mirrored: ${reason}`)
   }
-  add(yield* findUnsafeTopics({ clusters, config, controlLog, flow }, binding, topics))
+  add(yield* findUnsafeTopics({ chain, clusters, config, controlLog, flow }, binding, topics))
   add(
     [...claims.undecided, ...yield* findUndecidedLoops({ clusters, config, controlLog, flow }, plan)].map(
       describeUndecided

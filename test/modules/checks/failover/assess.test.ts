@@ -75,7 +75,7 @@ it.each([
 ])("the findings of a tombstone check that %s", (_, changes, expected) => {
   const check = { atMs: 90, ends: [1], deletedKeys: 0, ...changes }
   assertFindings(
-    { compacted: toKnown([{ source: "orders", tombstoneMs: 50, readAtMs: 100, ends: [2], check }]) },
+    { compacted: toKnown([{ source: "orders", keys: "same", tombstoneMs: 50, readAtMs: 100, ends: [2], check }]) },
     expected
   )
 })

@@ -95,7 +95,6 @@ describe("a key whose tombstone was cleaned before it was mirrored", () => {
 
   describe("in a flow with a transform", () => {
     const USER = "{\"id\":1,\"email\":\"a@example.com\"}"
-    const SECRET = "0123456789abcdef"
     const withTransform = (parameters: Plain): Plain => ({
       topics: ["users"],
       partitioning: "source",
@@ -128,11 +127,5 @@ describe("a key whose tombstone was cleaned before it was mirrored", () => {
           assert.include(valuesOf(world.west, "users"), "null")
         }))
     }
-
-    itVirtual("is not compared with the source's keys if those are hashed", () =>
-      Effect.gen(function*() {
-        const { readRisks } = yield* loseTombstone({ type: "Mask", keep: "id", key: "hash", "hash.secret": SECRET })
-        assert.isEmpty(yield* readRisks)
-      }))
   })
 })

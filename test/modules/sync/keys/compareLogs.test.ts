@@ -1,27 +1,23 @@
 /** Finding keys whose tombstones were cleaned before they were mirrored, from plain data. */
 import { Effect } from "effect"
 import { assert, describe, it } from "vitest"
-import { type CompactedTopic, isCheckExpired, renewCheck } from "../../../../../src/sync/configs/tombstones.ts"
-import {
-  comparePartition,
-  type PartitionLogs,
-  type ReadLog
-} from "../../../../../src/commands/session/keys/compareKeys.ts"
+import { type CompactedTopic, isCheckExpired, renewCheck } from "../../../../src/sync/configs/tombstones.ts"
+import { compareLogs, type KeyedLogs, type ReadLog } from "../../../../src/sync/keys/compareLogs.ts"
 
 /** Each letter is a record with that key; a capital is its tombstone. The timestamp is the offset. */
-const toLog = (letters: string): ReadLog => (visit) =>
+const toLog = (letters: string, partition = 0): ReadLog => (visit) =>
   Effect.sync(() =>
     [...letters].forEach((letter, offset) => {
       const key = letter.toLowerCase()
       const value = key === letter ? Buffer.from("value") : null
-      visit([{ offset, timestamp: BigInt(offset), key: Buffer.from(key), value, headers: [] }])
+      visit([{ offset, timestamp: BigInt(offset), key: Buffer.from(key), value, headers: [] }], partition)
     })
   )
 
-const compare = (source: string, target: string, options: Partial<PartitionLogs> = {}) => {
+const compare = (source: string, target: string, options: Partial<KeyedLogs> = {}) => {
   const logs = { readSource: toLog(source), readTarget: toLog(target), isTargetOnly: () => false, maxKeys: 100 }
-  const { deleted, pendingSinceMs } = Effect.runSync(comparePartition({ ...logs, ...options }))
-  return [deleted.map(String).sort().join(""), pendingSinceMs]
+  const { deleted, pendingSinceMs } = Effect.runSync(compareLogs({ ...logs, ...options }))
+  return [deleted.map(({ key }) => String(key)).sort().join(""), pendingSinceMs]
 }
 
 describe("the comparison of keys", () => {
@@ -33,6 +29,13 @@ describe("the comparison of keys", () => {
 
   it("leaves out the records that the source never had", () =>
     assert.deepStrictEqual(compare("", "abac", { isTargetOnly: ({ offset }) => offset >= 2 }), ["ab", Infinity]))
+
+  it("finds a key in each partition that has it, also if only an earlier one has its value", () => {
+    const readTarget: ReadLog = (visit) => Effect.andThen(toLog("abcC", 0)(visit), toLog("AbC", 1)(visit))
+    const logs = { readSource: toLog(""), readTarget, isTargetOnly: () => false, maxKeys: 100 }
+    const { deleted } = Effect.runSync(compareLogs(logs))
+    assert.deepStrictEqual(deleted.map(({ key, partition }) => `${key}${partition}`), ["a0", "b0", "a1", "b1"])
+  })
 
   it("has the same result if the keys do not fit in memory", () =>
     assert.deepStrictEqual(compare("acegiK", "abcdefghijkl", { maxKeys: 2 }), ["bdfhjl", 5]))

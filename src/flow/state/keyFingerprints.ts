@@ -1,0 +1,45 @@
+/** What has determined the keys in each copy. A route without a record here was last written by a release up to 0.13.0. Pure. */
+import { Schema } from "effect"
+import { json, Text, TwoParts } from "../control/fields.ts"
+import { type ControlRecord, type ControlRecords, defineKind, withTopic } from "../control/recordKind.ts"
+
+/** `secret` is an HMAC of a constant under the secret. The paths are sorted. */
+const StoredKeyMask = Schema.Union([
+  Schema.Struct({ key: Schema.Literal("hash"), format: Text, secret: Text }),
+  Schema.Struct({
+    key: Schema.Literal("fields"),
+    keep: Schema.Array(Text),
+    hashed: Schema.Array(Text),
+    secret: Schema.NullOr(Text)
+  })
+])
+export type StoredKeyMask = typeof StoredKeyMask.Type
+
+/** The masks that change a topic's keys, in order. It is empty if the copy has the source's keys. */
+export type KeyFingerprint = ReadonlyArray<StoredKeyMask>
+
+/** [target topic, source topic]: the fingerprints that were found to give the keys of this copy, oldest first. */
+export const KeyFingerprintRecord = defineKind(
+  "key-fingerprints",
+  TwoParts,
+  json(Schema.Array(Schema.Array(StoredKeyMask))),
+  withTopic("target topic", 0)
+)
+
+interface NamedRoute {
+  readonly source: string
+  readonly target: string
+}
+
+export const listKeyFingerprints = (
+  records: ControlRecords,
+  { source, target }: NamedRoute
+): ReadonlyArray<KeyFingerprint> => KeyFingerprintRecord.get(records, [target, source]) ?? []
+
+/** A rolling restart needs two. */
+const KEPT_FINGERPRINTS = 4
+
+export const planKeyFingerprints = (
+  { source, target }: NamedRoute,
+  fingerprints: ReadonlyArray<KeyFingerprint>
+): ControlRecord => KeyFingerprintRecord.make([target, source], fingerprints.slice(-KEPT_FINGERPRINTS))
