@@ -198,7 +198,7 @@ export const errorSettings = {
     "What the flow does with a record that the target rejects, for example because of its size or timestamp.\n\n- `block`: stop mirroring the record's partition, and keep retrying until the target accepts the record or you leave it out with `onceover skip`. /status shows why the target rejects it.\n- `deadletter`: write the record to the dead-letter topic (`errors.deadletterqueue.topic.name`), and continue."
   ).field("onRecordRefused", { processes: "agree", reverse: "same" }),
   "errors.tolerance": oneOf("none", "all").default("none").about(
-    "What the flow does when a transform fails permanently on a record and the flow has no dead-letter topic. A flow that has a dead-letter topic writes the record to that topic with either value.\n\n- `none`: stop the flow and report the reason.\n- `all`: skip the record, and count it in `onceover_records_skipped_total`."
+    "What the flow does when a transform fails permanently on a record and the flow has no dead-letter topic. A flow that has a dead-letter topic writes the record to that topic with either value.\n\n- `none`: block the record's partition, until you correct the transform or leave the record out with `skip`.\n- `all`: skip the record, and count it in `onceover_records_skipped_total`."
   ).field("errorsTolerance", { processes: "agree", reverse: "same" }),
   "errors.deadletterqueue.topic.name": text(TOPIC_ALLOWED, TOPIC_NAME).optional().about(
     "The name of the dead-letter topic on the target. It gets the records on which a transform fails and, with `on.record.refused: deadletter`, the records that the target rejects. Once a record is in the dead-letter topic, the flow acknowledges it on the source and does not try it again."

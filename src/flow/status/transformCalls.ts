@@ -30,7 +30,7 @@ export class TransformCalls {
   whyBroken: string | null = null
   /** By source topic: the records that were dead-lettered or skipped because a transform failed on them. */
   readonly leftOut = new Map<string, number>()
-  /** By transform, and then by the name that the topic has at that transform. */
+  /** By source topic, and then by transform. */
   readonly #results = new Map<string, Map<string, TopicResult>>()
   readonly #worked = new Set<string>()
   /** The first records on which each transform has failed since its last success. */
@@ -47,14 +47,14 @@ export class TransformCalls {
   }
 
   /** A tombstone does not show that a transform can read a topic's values. */
-  addResult(name: string, { topic, value }: { topic: string; value: unknown }, hasFailed: boolean): void {
-    const results = this.#results.get(name) ?? this.#results.getOrInsert(name, new Map())
-    if (hasFailed) results.getOrInsert(topic, "only failed")
-    else if (value !== null) results.set(topic, "worked")
+  addResult(name: string, { sourceTopic, value }: { sourceTopic: string; value: unknown }, hasFailed: boolean): void {
+    const results = this.#results.get(sourceTopic) ?? this.#results.getOrInsert(sourceTopic, new Map())
+    if (hasFailed) results.getOrInsert(name, "only failed")
+    else if (value !== null) results.set(name, "worked")
   }
 
-  findResult(name: string, topic: string): TopicResult | undefined {
-    return this.#results.get(name)?.get(topic)
+  listResults(topic: string): ReadonlyMap<string, TopicResult> {
+    return this.#results.get(topic) ?? new Map()
   }
 
   addLeftOut(topic: string, records: number): void {

@@ -2,7 +2,6 @@
 import { makeCommand } from "../../flow/findings/commandText.ts"
 import { describeFinding } from "../../flow/findings/finding.ts"
 import type { FlowState } from "../../flow/status/flowState.ts"
-import { traceTransforms } from "../../mirror/transforms/topicTransforms.ts"
 import { pluralize } from "../../util/plural.ts"
 import type { FlowHandle } from "../flowHandle.ts"
 
@@ -27,22 +26,19 @@ export const describeCaughtUp = ({ deadLettered, skipped }: FlowState, isComplet
 }
 
 /** Names the transform that has only failed on the source topic, or returns null if there is none. */
-const findCulprit = ({ flow, state }: FlowHandle, topic: string): string | null => {
-  const partitions = state.partitions.values().filter((at) => at.topic === topic).toArray()
-  const results = traceTransforms(flow, partitions[0]?.targetTopic ?? topic).flatMap(({ names, spec }) =>
-    names.map((name) => ({ transform: spec.name, result: state.transformCalls.findResult(spec.name, name) }))
-  )
-  const failing = results.find(({ result }) => result === "only failed")
-  if (failing !== undefined) return `transform "${failing.transform}"`
+const findCulprit = ({ partitions, transformCalls }: FlowState, topic: string): string | null => {
+  const results = transformCalls.listResults(topic)
+  const [name] = results.entries().find(([, result]) => result === "only failed") ?? []
+  if (name !== undefined) return `transform "${name}"`
   // A record can also fail outside a transform's own call, as in its predicate.
-  const hasWorked = results.some(({ result }) => result === "worked") || partitions.some(({ mirrored }) => mirrored > 0)
+  const hasWorked = results.size > 0 || partitions.values().some((at) => at.topic === topic && at.mirrored > 0)
   return hasWorked ? null : "a transform"
 }
 
 /** One message for each topic on which a transform has failed, and has never succeeded in this run. */
 export const listFailedTopics = (handle: FlowHandle, path: string): ReadonlyArray<string> =>
   [...handle.state.transformCalls.leftOut].flatMap(([topic, records]) => {
-    const culprit = findCulprit(handle, topic)
+    const culprit = findCulprit(handle.state, topic)
     if (culprit === null) return []
     const { deadLetter, name: flow } = handle.flow
     const fate = describeFate(records, deadLetter === null ? SKIPPED : DEAD_LETTERED)
