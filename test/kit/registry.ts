@@ -122,7 +122,7 @@ export class RegistryDouble {
     const id = wanted.id ?? this.#idByGuid.get(guid) ?? this.nextId
     const version = wanted.version ?? (versions.at(-1)?.version ?? 0) + 1
     const stored = { ...definition, subject, version, id, guid, deleted: false }
-    // Each context has its own ids. Only those of the default context are served.
+    // Each context has its own ids. A request reaches those of another than the default by its subject.
     const context = /^:\..*?:/.exec(subject)?.[0]
     if (context !== undefined) this.#contexts.add(context)
     else {
@@ -243,6 +243,13 @@ export class RegistryDouble {
     return [...this.configs].filter(([, { alias }]) => alias === subject).map(([name]) => name)
   }
 
+  /** As Confluent's `getSchemaKeyUsingContexts`: a subject that lacks the id in the default context is tried in the others. */
+  #findInContext(id: number, subject: string | null): StoredVersion | undefined {
+    const find = (name: string) => this.subjects.get(name)?.find((one) => one.id === id)
+    if (subject === null || find(subject) !== undefined) return undefined
+    return [...this.#contexts].map((context) => find(context + subject)).find((found) => found !== undefined)
+  }
+
   #describeId(
     id: number,
     route: string | undefined,
@@ -254,6 +261,12 @@ export class RegistryDouble {
       (this.#byId.get(one) ?? []).filter((use) =>
         this.subjects.get(use.subject)?.includes(use) && this.#isReadable(use.subject)
       )
+    const inContext = this.#findInContext(id, query.get("subject"))
+    if (inContext !== undefined) {
+      const { subject, version } = inContext
+      if (route !== undefined) return page([route === "subjects" ? subject : { subject, version }])
+      return ok({ ...this.#toBody(inContext), subject: undefined, version: undefined, id: undefined })
+    }
     const [first] = this.#byId.get(id) ?? []
     if (route === "subjects" && !profile.listsSubjectsOfId) return errorReply(404, "Not found")
     if (first === undefined) return errorReply(40403, "Schema not found")

@@ -164,11 +164,14 @@ export const makeRegistry = (name: string, send: SendRequest, loginFlaw: string)
   const listSchemas = makeLister(decode.listing, isUnlistable)
   const listAliased = makeLister(decode.aliases, isUnlistable)
 
-  const versionsOfId: Registry["versionsOfId"] = (id) =>
-    Effect.map(listNames(`/schemas/ids/${id}/versions?deleted=true`), (names) => names ?? [])
+  const versionsOfId: Registry["versionsOfId"] = Effect.fnUntraced(function*(id, subject) {
+    const path = `/schemas/ids/${id}/versions?deleted=true`
+    const ofSubject = subject === undefined ? null : yield* listNames(`${path}&subject=${escape(subject)}`)
+    return ofSubject ?? (yield* listNames(path)) ?? []
+  })
 
-  const subjectsOfId: Registry["subjectsOfId"] = Effect.fnUntraced(function*(id) {
-    const names = yield* versionsOfId(id)
+  const subjectsOfId: Registry["subjectsOfId"] = Effect.fnUntraced(function*(id, ofSubject) {
+    const names = yield* versionsOfId(id, ofSubject)
     if (names.length > 0) return [...new Set(names.map(({ subject }) => subject))]
     return (yield* get(`/schemas/ids/${id}/subjects?deleted=true`, decode.subjects, isUnsupported)) ?? []
   })
@@ -179,14 +182,23 @@ export const makeRegistry = (name: string, send: SendRequest, loginFlaw: string)
       toVersionOf(subject)
     )
 
-  const schemaById: Registry["schemaById"] = Effect.fnUntraced(function*(id) {
-    const body = yield* get(`/schemas/ids/${id}`, decode.definition)
+  const schemaById: Registry["schemaById"] = Effect.fnUntraced(function*(id, subject) {
+    const path = `/schemas/ids/${id}`
+    const ofSubject = subject === undefined ? null : yield* get(`${path}?subject=${escape(subject)}`, decode.definition)
+    const body = ofSubject ?? (yield* get(path, decode.definition))
     if (body !== null) return toDefinition(body)
     // With ACLs, Karapace does not find an id whose versions are all soft-deleted, but it still lists them.
     const [use] = yield* versionsOfId(id)
     const found = use === undefined ? null : yield* version(use.subject, use.version)
     return found?.id === id ? toDefinition(found) : null
   })
+
+  const locateGuid: Registry["locateGuid"] = (guid) =>
+    Effect.map(get(`/schemas/guids/${guid}/ids`, decode.contextIds, isUnsupported), (ids) => {
+      const found = ids?.find(({ context }) => context === ".") ?? ids?.[0]
+      if (found === undefined) return null
+      return found.context === "." ? { id: found.id } : { id: found.id, subject: `:${found.context}:` }
+    })
 
   const lookUp: Registry["lookUp"] = Effect.fnUntraced(function*(subject, definition) {
     const find = (deleted: boolean) =>
@@ -220,10 +232,8 @@ export const makeRegistry = (name: string, send: SendRequest, loginFlaw: string)
     maxId: (id) => Effect.map(get(`/schemas/ids/${id}?fetchMaxId=true`, decode.maxId), (body) => body?.maxId ?? null),
     schemaById,
     idOfGuid: (guid) =>
-      Effect.map(
-        get(`/schemas/guids/${guid}/ids`, decode.contextIds, isUnsupported),
-        (ids) => ids?.find(({ context }) => context === ".")?.id ?? null
-      ),
+      Effect.map(locateGuid(guid), (found) => found !== null && found.subject === undefined ? found.id : null),
+    locateGuid,
     versionsOfId,
     subjectsOfId,
     lookUp,

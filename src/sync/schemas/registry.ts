@@ -4,6 +4,10 @@ import { Effect, Schema } from "effect"
 /** Whether the subject is in a context other than the default (`:.name:subject`). Each context has its own ids. */
 export const hasContext = (subject: string): boolean => subject.startsWith(":.")
 
+/** The subject that a name means in the schemas of `parent`, which is in that one's context unless it names another. */
+export const qualifySubject = (subject: string, parent: string): string =>
+  hasContext(subject) ? subject : (/^:\.[^:]*:/.exec(parent)?.[0] ?? "") + subject
+
 export interface VersionName {
   readonly subject: string
   readonly version: number
@@ -84,16 +88,22 @@ export interface Registry {
   readonly aliases: () => RegistryCall<ReadonlyArray<string>>
   /** The highest id, which a registry reports together with a known one. Null if it does not. */
   readonly maxId: (knownId: number) => RegistryCall<number | null>
-  readonly schemaById: (id: number) => RegistryCall<SchemaDefinition | null>
+  /**
+   * With `subject`, the id is that of the context in which the subject has it, as for a deserializer. Otherwise, and if no context has
+   * both, it is that of the default context.
+   */
+  readonly schemaById: (id: number, subject?: string) => RegistryCall<SchemaDefinition | null>
   /** The id, in the default context, of the schema with this GUID. Null also if the registry has no GUIDs. */
   readonly idOfGuid: (guid: string) => RegistryCall<number | null>
+  /** Its id in any context, if possible the default one. `subject` names just that context. */
+  readonly locateGuid: (guid: string) => RegistryCall<{ readonly id: number; readonly subject?: string } | null>
   /**
    * The versions that have this id. Redpanda leaves out the soft-deleted ones. If a schema has two ids, Confluent's registry
    * returns the versions of the later one for both.
    */
-  readonly versionsOfId: (id: number) => RegistryCall<ReadonlyArray<VersionName>>
+  readonly versionsOfId: (id: number, subject?: string) => RegistryCall<ReadonlyArray<VersionName>>
   /** The subjects of those versions. If there are none, also those that Redpanda has left out. */
-  readonly subjectsOfId: (id: number) => RegistryCall<ReadonlyArray<string>>
+  readonly subjectsOfId: (id: number, subject?: string) => RegistryCall<ReadonlyArray<string>>
   /** The subject's version that the registry considers equal to the definition, if possible a live one. Changes nothing. */
   readonly lookUp: (subject: string, definition: SchemaDefinition) => RegistryCall<SchemaVersion | null>
   /** Returns the id in the response. A registry may ignore `wanted`, which needs IMPORT mode. */

@@ -4,17 +4,19 @@ import type { ResolvedConfig } from "../../config/types.ts"
 import type { SchemaText } from "../../mirror/transforms/fields/schemaText.ts"
 import type { SchemaRequests } from "../../mirror/transforms/fields/sourceSchemas.ts"
 import { openRegistry } from "./open.ts"
-import type { Registry, RegistryError, SchemaReference } from "./registry.ts"
+import { qualifySubject, type Registry, type RegistryError, type SchemaReference } from "./registry.ts"
 import { reject } from "./writers.ts"
 
-/** Returns all that the references lead to, each after those that it refers to itself. */
+/** Returns all that the references lead to, each after those that it refers to itself. `parent` has the references. */
 const readReferences = Effect.fnUntraced(function*(
   registry: Registry,
   references: ReadonlyArray<SchemaReference>,
+  parent: string,
   seen: Set<string>
 ): Effect.fn.Return<SchemaText["references"], RegistryError> {
   const texts: Array<SchemaText["references"][number]> = []
-  for (const { name, subject, version } of references) {
+  for (const { name, subject: written, version } of references) {
+    const subject = qualifySubject(written, parent)
     const key = JSON.stringify([name, subject, version])
     if (seen.has(key)) continue
     seen.add(key)
@@ -25,21 +27,27 @@ const readReferences = Effect.fnUntraced(function*(
           "grant the mirror read access to that subject"
       )
     }
-    texts.push(...yield* readReferences(registry, found.references, seen), { name, schema: found.schema })
+    texts.push(...yield* readReferences(registry, found.references, subject, seen), { name, schema: found.schema })
   }
   return texts
 })
 
 const makeSchemaRequests = (registry: Registry): SchemaRequests => ({
-  readSchema: Effect.fnUntraced(function*(written) {
-    const id = typeof written === "number" ? written : yield* registry.idOfGuid(written)
-    const definition = id === null ? null : yield* registry.schemaById(id)
-    if (definition === null) return null
+  readSchema: Effect.fnUntraced(function*(written, subject) {
+    const where = typeof written === "number" ? { id: written, subject } : yield* registry.locateGuid(written)
+    const definition = where === null ? null : yield* registry.schemaById(where.id, where.subject)
+    if (where === null || definition === null) return null
     const { references, schema, schemaType } = definition
-    return { schema, schemaType, references: yield* readReferences(registry, references, new Set()) }
+    // Only the id's versions show in which context the registry has found it.
+    const [use] = references.length === 0 ? [] : yield* registry.versionsOfId(where.id, where.subject)
+    return {
+      schema,
+      schemaType,
+      references: yield* readReferences(registry, references, use?.subject ?? "", new Set())
+    }
   }),
-  findKeySubject: (id) =>
-    Effect.map(registry.subjectsOfId(id), (subjects) => subjects.some((subject) => subject.endsWith("-key")) || null)
+  findKeySubject: (id, subject) =>
+    Effect.map(registry.subjectsOfId(id, subject), (subjects) => subjects.some((one) => one.endsWith("-key")) || null)
 })
 
 export const openSchemaRequests = (config: ResolvedConfig, alias: string) =>

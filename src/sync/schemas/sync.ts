@@ -63,7 +63,10 @@ const makeWatcher = (source: Registry, catalog: SubjectCatalog) => {
     const known = subjects.values().flatMap((subject) => catalog.cached(subject) ?? []).next().value
     const now = known === undefined ? null : yield* source.maxId(known.id)
     const count = now === null ? 0 : Math.min(MAX_NEW_IDS, now - (maxId ?? known?.id ?? now))
-    const names = yield* Effect.forEach(Array.from({ length: count }, (_, n) => Number(now) - n), source.versionsOfId)
+    const names = yield* Effect.forEach(
+      Array.from({ length: count }, (_, n) => Number(now) - n),
+      (id) => source.versionsOfId(id)
+    )
     maxId = now
     return names.flat().map(({ subject }) => subject)
   })

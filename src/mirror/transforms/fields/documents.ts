@@ -23,6 +23,7 @@ import {
 } from "./wireFormat.ts"
 
 export type WithDocuments = Pick<Rec, "headers" | "key" | "value"> & {
+  readonly sourceTopic: string
   readonly translatedIds?: TranslatedIds | undefined
 }
 
@@ -77,7 +78,7 @@ export const findDocument = (
     )
   }
   const id = findSourceId(record, part, readSchemaId(prefixed))
-  const schema = schemas.find(id)
+  const schema = schemas.find(id, record.sourceTopic, part)
   if (schema === null) {
     const which = typeof id === "number" && id > MAX_LIKELY_ID ? "starts like a schema id" : `has schema id ${id}`
     throw new UnreadableDocument(`${which}, which the source's schema registry does not know, or hides from the mirror`)
@@ -103,7 +104,9 @@ export const hasKeySchema = (record: WithDocuments, key: Buffer, schemas: Source
   const id = findSourceId(record, "key", readSchemaId(key))
   if (typeof id !== "number" || id > MAX_LIKELY_ID) return false
   // A number from Kafka's LongSerializer can start like any id.
-  return (key.length !== LONG_BYTES || schemas.isForKeys(id)) && schemas.find(id) !== null
+  const { sourceTopic } = record
+  return (key.length !== LONG_BYTES || schemas.isForKeys(id, sourceTopic)) &&
+    schemas.find(id, sourceTopic, "key") !== null
 }
 
 /** Returns the document's bytes with the rules applied. Throws UnreadableDocument. */

@@ -10,7 +10,7 @@ import type { JsonType } from "./jsonType.ts"
 import { parseProtobufSchema, type ProtobufMessage } from "./protobufSchema.ts"
 import type { SchemaText } from "./schemaText.ts"
 import { UnusableSchema } from "./unreadable.ts"
-import type { SchemaId } from "./wireFormat.ts"
+import type { Part, SchemaId } from "./wireFormat.ts"
 
 export type ParsedSchema =
   | { readonly format: "avro"; readonly type: AvroType }
@@ -46,15 +46,19 @@ export class RegistryUnavailable extends Error {
   readonly retriable = true
 }
 
-/** These throw SchemaPending or RegistryUnavailable. */
+/**
+ * Each context of a registry has its own ids, so an id means a schema only together with its source topic. These throw SchemaPending
+ * or RegistryUnavailable.
+ */
 export interface SourceSchemas {
   /** Null if the registry does not know the id. */
-  readonly find: (id: SchemaId) => ParsedSchema | null
+  readonly find: (id: SchemaId, topic: string, part: Part) => ParsedSchema | null
   /** True if the id is registered under a subject for keys. */
-  readonly isForKeys: (id: number) => boolean
+  readonly isForKeys: (id: number, topic: string) => boolean
 }
 
-type Read<K, A> = (id: K) => Effect.Effect<A | null, { readonly message: string }>
+/** `subject` is the one that a serializer uses for the topic by default. */
+type Read<K, A> = (id: K, subject: string) => Effect.Effect<A | null, { readonly message: string }>
 
 export interface SchemaRequests {
   readonly readSchema: Read<SchemaId, SchemaText>
@@ -88,68 +92,90 @@ const UNKNOWN_ID_MS = 5_000
 const UNKNOWN_KEY_ID_MS = 3_600_000
 const MAX_LOOKUPS = 100_000
 
-const openLookups = Effect.fnUntraced(function*<K, A>(read: Read<K, A>, times: LookupTimes, unknownMs: number) {
-  const clock = yield* Effect.clockWith(Effect.succeed)
-  const fork = yield* FiberSet.makeRuntime()
-  const lookups = new Map<K, Lookup<A>>()
+const openLookups = Effect.fnUntraced(
+  function*<K, A>(read: Read<K, A>, part: Part, times: LookupTimes, unknownMs: number) {
+    type Lookups = Map<K, Lookup<A>>
+    const clock = yield* Effect.clockWith(Effect.succeed)
+    const fork = yield* FiberSet.makeRuntime()
+    const byTopic = new Map<string, Lookups>()
+    let started = 0
 
-  const markUnavailable = (id: K, message: string, untilMs: number): void =>
-    void lookups.set(id, { state: "unavailable", untilMs, error: new RegistryUnavailable(message) })
+    const markUnavailable = (lookups: Lookups, id: K, message: string, untilMs: number): void =>
+      void lookups.set(id, { state: "unavailable", untilMs, error: new RegistryUnavailable(message) })
 
-  const request = (id: K): Effect.Effect<void> =>
-    read(id).pipe(
-      Effect.catchDefect((defect) => Effect.fail(defect instanceof Error ? defect : new Error(String(defect)))),
-      Effect.match({
-        onFailure: ({ message }) =>
-          markUnavailable(id, `schema id ${id} cannot be read: ${message}`, monotonicMs(clock) + times.retryMs),
-        onSuccess: (result) =>
-          void lookups.set(
-            id,
-            result === null ? { state: "unknown", untilMs: monotonicMs(clock) + unknownMs } : { state: "known", result }
-          )
-      })
-    )
+    const request = (lookups: Lookups, id: K, topic: string): Effect.Effect<void> =>
+      read(id, `${topic}-${part}`).pipe(
+        Effect.catchDefect((defect) => Effect.fail(defect instanceof Error ? defect : new Error(String(defect)))),
+        Effect.match({
+          onFailure: ({ message }) =>
+            markUnavailable(
+              lookups,
+              id,
+              `schema id ${id} cannot be read: ${message}`,
+              monotonicMs(clock) + times.retryMs
+            ),
+          onSuccess: (result) =>
+            void lookups.set(
+              id,
+              result === null
+                ? { state: "unknown", untilMs: monotonicMs(clock) + unknownMs }
+                : { state: "known", result }
+            )
+        })
+      )
 
-  const start = (id: K): SchemaPending => {
-    if (lookups.size >= MAX_LOOKUPS) lookups.clear()
-    const { promise, resolve } = Promise.withResolvers<void>()
-    const wait = new SchemaPending(promise)
-    lookups.set(id, { state: "pending", wait })
-    const stopWaiting = (): void => {
-      const message = `the source's schema registry has not yet responded for schema id ${id}`
-      if (lookups.get(id)?.state === "pending") markUnavailable(id, message, Infinity)
-      resolve()
+    const start = (id: K, topic: string): SchemaPending => {
+      if (++started % MAX_LOOKUPS === 0) byTopic.clear()
+      const lookups = byTopic.getOrInsertComputed(topic, () => new Map())
+      const { promise, resolve } = Promise.withResolvers<void>()
+      const wait = new SchemaPending(promise)
+      lookups.set(id, { state: "pending", wait })
+      const stopWaiting = (): void => {
+        const message = `the source's schema registry has not yet responded for schema id ${id}`
+        if (lookups.get(id)?.state === "pending") markUnavailable(lookups, id, message, Infinity)
+        resolve()
+      }
+      const timeout = Effect.delay(Effect.andThen(Effect.sync(stopWaiting), Effect.never), times.waitMs)
+      // An observer also runs if the scope has closed, so no record waits forever.
+      fork(Effect.raceFirst(request(lookups, id, topic), timeout)).addObserver(stopWaiting)
+      return wait
     }
-    const timeout = Effect.delay(Effect.andThen(Effect.sync(stopWaiting), Effect.never), times.waitMs)
-    // An observer also runs if the scope has closed, so no record waits forever.
-    fork(Effect.raceFirst(request(id), timeout)).addObserver(stopWaiting)
-    return wait
+
+    return (id: K, topic: string): A | null => {
+      const lookups = byTopic.get(topic)
+      const lookup = lookups?.get(id)
+      if (lookups === undefined || lookup === undefined) throw start(id, topic)
+      if (lookup.state === "known") return lookup.result
+      if (lookup.state === "pending") throw lookup.wait
+      const isDue = monotonicMs(clock) >= lookup.untilMs
+      if (lookup.state === "unknown") {
+        if (isDue) throw start(id, topic)
+        return null
+      }
+      if (isDue) {
+        lookups.set(id, { ...lookup, untilMs: Infinity })
+        fork(request(lookups, id, topic))
+      }
+      throw lookup.error
+    }
   }
-
-  return (id: K): A | null => {
-    const lookup = lookups.get(id)
-    if (lookup?.state === "known") return lookup.result
-    if (lookup?.state === "pending") throw lookup.wait
-    const isDue = lookup === undefined || monotonicMs(clock) >= lookup.untilMs
-    if (lookup?.state !== "unavailable") {
-      if (isDue) throw start(id)
-      return null
-    }
-    if (isDue) {
-      lookups.set(id, { ...lookup, untilMs: Infinity })
-      fork(request(id))
-    }
-    throw lookup.error
-  }
-})
+)
 
 /** Lookups end with the scope. */
 export const openSourceSchemas = Effect.fnUntraced(function*(
   { findKeySubject, readSchema }: SchemaRequests,
   times: LookupTimes
 ): Effect.fn.Return<SourceSchemas, never, Scope.Scope> {
-  const readParsed = (id: SchemaId) => Effect.map(readSchema(id), (text) => text && parseSchema(text))
-  const find = yield* openLookups(readParsed, times, UNKNOWN_ID_MS)
-  const findForKeys = yield* openLookups(findKeySubject, times, UNKNOWN_KEY_ID_MS)
-  return { find, isForKeys: (id) => findForKeys(id) !== null }
+  /** Many topics may have one schema. */
+  const parsed = new Map<string, ParsedSchema>()
+  const parseOnce = (text: SchemaText) => parsed.getOrInsertComputed(JSON.stringify(text), () => parseSchema(text))
+  const readParsed = (id: SchemaId, subject: string) =>
+    Effect.map(readSchema(id, subject), (text) => text && parseOnce(text))
+  const ofKeys = yield* openLookups(readParsed, "key", times, UNKNOWN_ID_MS)
+  const ofValues = yield* openLookups(readParsed, "value", times, UNKNOWN_ID_MS)
+  const findForKeys = yield* openLookups(findKeySubject, "key", times, UNKNOWN_KEY_ID_MS)
+  return {
+    find: (id, topic, part) => part === "key" ? ofKeys(id, topic) : ofValues(id, topic),
+    isForKeys: (id, topic) => findForKeys(id, topic) !== null
+  }
 })

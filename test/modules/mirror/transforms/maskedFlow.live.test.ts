@@ -39,10 +39,27 @@ describe("a flow with Mask", () => {
         yield* world.runAs({}, { untilCaughtUp: true })
         assert.deepStrictEqual(world.readBodies(), [MASKED, undefined, MASKED])
         assert.deepStrictEqual(world.lines.filter((line) => /retry/.test(line)), [])
-        if (mode === "off") assert.deepStrictEqual(world.from.requests.map(({ path }) => path), ["/schemas/ids/1"])
+        if (mode === "off") {
+          assert.deepStrictEqual(world.from.requests.map(({ path }) => path), ["/schemas/ids/1?subject=orders-value"])
+        }
         assert.isTrue((yield* world.verify()).equal)
       })
   )
+
+  it.live("reads each topic with the schemas of its own context, which may have the ids and the subjects of another", () =>
+    Effect.gen(function*() {
+      const world = yield* makeMaskedWorld({ "schemas.mode": "off", topics: ["orders", "people"] })
+      world.from.add("person", record("Person", "id", "card"))
+      world.from.add(":.crm:person", record("Person", "card", "id"), { id: 7 })
+      const references = [{ name: "Person", subject: "person", version: 1 }]
+      // In the default context, this is the id of the orders.
+      world.from.add(":.crm:people-value", { schema: `"Person"`, references }, { id: 1 })
+      world.write("orders", [world.order])
+      world.write("people", [{ value: framed(1, "\x084111\x027") }])
+      yield* world.runAs({}, { untilCaughtUp: true })
+      assert.deepStrictEqual(world.readBodies(), [MASKED])
+      assert.deepStrictEqual(world.records("east.people").map(({ value }) => value?.toString("latin1", 5)), ["\0\x027"])
+    }))
 
   it.live("finds the source's schema after a module has seen the translated id", () =>
     Effect.gen(function*() {
