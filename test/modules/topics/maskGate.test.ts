@@ -124,7 +124,9 @@ describe("a mask whose fields do not occur in a topic", () => {
     Effect.gen(function*() {
       const world = yield* makeWorld({ orders: ["not JSON"] }, DEAD_LETTERS)
       world.east.append("orders", 1, [{ key: "k", value: null }])
-      assert.isEmpty(yield* listRefusals(world))
+      yield* mirror(world)
+      assert.notInclude(world.lines.join(), "would hide nothing")
+      assert.match(world.lines.at(-1) ?? "", /^failed: .*"mask" has failed on orders, and has never succeeded there/)
       assert.deepStrictEqual([world.values("east.orders"), world.values("dead")], [["null"], [""]])
     }))
 })
