@@ -66,9 +66,26 @@ export class TopicMatches {
   }
 }
 
+export interface MaskedField {
+  /** The source topic. */
+  readonly topic: string
+  readonly part: "key" | "value"
+  /** Empty for a key without fields. */
+  readonly path: string
+}
+
+/** Learns the types of the fields that the masks change. */
+export interface FieldReports {
+  /** `text` is the unmasked value. Two hashes of it are equal only if their kinds are. */
+  addHashed(field: MaskedField, kind: string, text: string): void
+  addUnknownType(field: MaskedField, typeName: string): void
+}
+
 type Entry = Series & { readonly matches: TopicMatches }
 
 export class MaskCounts implements Series {
+  /** Only `check` sets it, before it builds the masks. */
+  fields: FieldReports | undefined
   readonly #byTransform = new Map<string, SeriesMap<string, Entry>>()
   readonly #expose: (matches: TopicMatches) => ReadonlyArray<Series>
 

@@ -141,7 +141,25 @@ export const CHECK_FINDINGS = {
     explains: ["partition-blocked", "partition-stalled"],
     headline: ({ topics }) => `a mask would hide nothing in ${topics}`,
     about:
-      "The flow does not mirror a topic, because a mask would hide nothing in it. Its predicate does not select the topic or its records, or none of its `fields` has occurred there yet. A `TopicNameMatches` sees the target's name, and must match some topic of the flow. The flow tries the topic's oldest and newest 10,000 records, and then new ones. It stores the first match, so a field may be optional. Correct the mask, or [exempt the topic](transforms.md#whether-a-mask-matches)."
+      "The flow masks, and does not mirror a topic of which the file does not say what may leave. No mask selects the topic, no entry of a mask's `topics` names it, two patterns there match it, or two masks would change its keys in different ways. The remedies have the lines to add. A `MaskJson` with `fields` also holds a topic until one of those fields has occurred there. It tries the topic's oldest and newest 10,000 records, and then new ones. It stores the first match, so a field may be optional. See [what may leave](transforms.md#what-may-leave)."
+  },
+  "transform-fails": {
+    ...RUN,
+    severity: "problem",
+    about:
+      "A mask or a predicate has failed on every record of a topic that `check` gave it, up to 100 at each end of the topic's longest partition. The message has the first error, which never quotes a record. The flow would mirror its other topics. Correct the mask, or give the topic an [entry of its own](transforms.md#many-topics)."
+  },
+  "transform-fails-on-some": {
+    ...RUN,
+    severity: "risk",
+    about:
+      "A mask or a predicate has failed on some of the records that `check` gave it, and that the flow has yet to mirror. The flow's settings decide [what happens to such a record](transforms.md#failures)."
+  },
+  "mask-type-doubtful": {
+    ...RUN,
+    severity: "risk",
+    about:
+      "The types of the records that `check` has tried suggest that a masked copy will be hard to use. Either two hashed fields have the same name or value but types whose [hashes do not join](transforms.md#blanks-and-hashes), or a masked field has a named type whose valid values onceover does not know. It stops nothing."
   },
   "mask-path-unmatched": {
     ...RUN,

@@ -9,6 +9,7 @@ import { parseKeptPath, parsePath } from "./fields/paths.ts"
 import { FieldRules, NO_OBSERVER, type RuleOptions } from "./fields/rules.ts"
 import type { SourceSchemas } from "./fields/sourceSchemas.ts"
 import { findPrefixHeader } from "./fields/wireFormat.ts"
+import { FieldWatcher } from "./fieldWatcher.ts"
 import { makeKeyMask } from "./maskKey.ts"
 import { readParameters } from "./parameters.ts"
 import type { Header, MirrorRecord, OnEnvelope, TransformStep } from "./transform.ts"
@@ -44,8 +45,9 @@ const makeEntryMask = (
     hidesUndeclared: true,
     ...hashes
   }
-  const rules = new FieldRules(options)
-  const maskKey = makeKeyMask(params, options, schemas)
+  const watcher = counts.fields && new FieldWatcher(counts.fields)
+  const rules = new FieldRules(watcher?.watch(options, "value") ?? options)
+  const maskKey = makeKeyMask(params, watcher?.watch(options, "key") ?? options, schemas)
   const setting = hashed.length === 0 ? "keep" : kept.length === 0 ? "hash.fields" : "keep or hash.fields"
   const findMatches = counts.open({ transform: name, isEntry: hasTable, setting, paths: [...kept, ...hashed] })
   const isListed = makeHeaderTest([params])
@@ -64,6 +66,7 @@ const makeEntryMask = (
   })
   return (record) => {
     const { key, value } = record
+    if (watcher !== undefined) watcher.topic = record.sourceTopic
     if (value !== null) return maskWithValue(record, value)
     return withContent(record, key && maskKey(record, key, NO_OBSERVER), null, maskHeaders(record, null))
   }

@@ -7,7 +7,7 @@ import type { KeyFormat } from "../../config/masks.ts"
 import type { MaskParams } from "../../config/types.ts"
 import { parseJson } from "../../util/json.ts"
 import { findDocument, hasKeySchema, readDocument } from "./fields/documents.ts"
-import { toHashNumber, toUuid } from "./fields/hashes.ts"
+import { type HashKind, nameKind, toHashNumber, toUuid } from "./fields/hashes.ts"
 import { JSON_BYTES, opensContainer, skipSpace } from "./fields/jsonScanner.ts"
 import { parseKeptPath } from "./fields/paths.ts"
 import { FieldRules, NO_OBSERVER, type PathObserver, type RuleOptions } from "./fields/rules.ts"
@@ -36,17 +36,30 @@ const UNSTATED_BYTES =
   "is not text, and has no schema id that the source's registry knows. Set key.format to long or int for a " +
   `number, or to bytes for a hash in hexadecimal digits. ${EARLIER_COPY}`
 
+const describeNarrowField = (path: string, kind: HashKind): string =>
+  `has ${path === "" ? "a type" : `the field ${path}, with a type`} of so few values (${
+    nameKind(kind)
+  }) that the hashes of different keys ` +
+  `could become equal. Set key: fields, and list that field in keep and the key's other fields in hash.fields. ${EARLIER_COPY}`
+
 class UnhashableKey extends UnreadableDocument {}
 
 /** It fails only after the whole key is read, because other data may start like a document. */
-const makeKeyReader: MakeKeyMask = (options, schemas) => {
-  let unhashable = 0
-  const rules = new FieldRules({ ...options, onUnhashable: () => void unhashable++ })
+const makeKeyReader = (options: RuleOptions, schemas: SourceSchemas | null, allowsNarrow = false): MaskKey => {
+  const problems: Array<string> = []
+  const rules = new FieldRules({
+    ...options,
+    onUnhashable: () => void problems.push(UNHASHABLE_FIELD),
+    onHashed: (path, kind) => {
+      if (typeof kind !== "string" && !allowsNarrow) problems.push(describeNarrowField(path, kind))
+      options.onHashed?.(path, kind)
+    }
+  })
   return (record, key, observer) => {
-    unhashable = 0
+    problems.length = 0
     rules.observer = observer
     const masked = readDocument(rules, findDocument(record, "key", key, schemas))
-    if (unhashable > 0) throw new UnhashableKey(UNHASHABLE_FIELD)
+    if (problems[0] !== undefined) throw new UnhashableKey(problems[0])
     return masked
   }
 }
@@ -80,9 +93,9 @@ const requireText = (key: Buffer): void => {
 }
 
 /** A string gets the hash that it has as a field, whether it is plain text, JSON or serialized with a schema. */
-const makeDetectedKey = (checkOther: (key: Buffer) => void): MakeKeyMask => (options, schemas) => {
+const makeDetectedKey = (format: "unstated" | "bytes"): MakeKeyMask => (options, schemas) => {
   const { hash } = new FieldRules(options)
-  const readKey = makeKeyReader(toHashAll(options), schemas)
+  const readKey = makeKeyReader(toHashAll(options), schemas, format === "bytes")
   const hashFields = (record: MirrorRecord, key: Buffer) => readKey(record, key, NO_OBSERVER)
   return (record, key) => {
     if (findPrefixHeader(record.headers, "key") >= 0) return hashFields(record, key)
@@ -93,8 +106,10 @@ const makeDetectedKey = (checkOther: (key: Buffer) => void): MakeKeyMask => (opt
       const onlyStartsLikeId = error instanceof UnreadableDocument && !(error instanceof UnhashableKey)
       if (!onlyStartsLikeId) throw error
     }
-    checkOther(key)
-    return Buffer.from(hash(key))
+    if (format === "unstated") requireText(key)
+    const masked = Buffer.from(hash(key))
+    options.onHashed?.("", "string")
+    return masked
   }
 }
 
@@ -105,13 +120,18 @@ const rejectFormat = (format: KeyFormat, expected: string): never => {
 }
 
 /** A key of fixed format has no fields. `hashKey` gives it the hash of a field of its type. */
-const makePlainKey = (hashKey: (key: Buffer, rules: FieldRules) => Buffer): MakeKeyMask => (options) => {
-  const rules = new FieldRules(options)
-  return (record, key) => {
-    if (findPrefixHeader(record.headers, "key") < 0) return hashKey(key, rules)
-    throw new UnreadableDocument("has a schema id in a header, which shows its format. Remove key.format")
+const makePlainKey =
+  (kind: HashKind, hashKey: (key: Buffer, rules: FieldRules) => Buffer): MakeKeyMask => (options) => {
+    const rules = new FieldRules(options)
+    return (record, key) => {
+      if (findPrefixHeader(record.headers, "key") >= 0) {
+        throw new UnreadableDocument("has a schema id in a header, which shows its format. Remove key.format")
+      }
+      const masked = hashKey(key, rules)
+      options.onHashed?.("", kind)
+      return masked
+    }
   }
-}
 
 const hashString = (key: Buffer, { hash }: FieldRules): Buffer =>
   key[0] !== 0 && isUtf8(key) ? Buffer.from(hash(key)) : rejectFormat("string", "text in UTF-8")
@@ -151,12 +171,12 @@ const makeJsonKey: MakeKeyMask = (options, schemas) => {
 }
 
 const HASHED_KEYS: Readonly<Record<KeyFormat | "unstated", MakeKeyMask>> = {
-  unstated: makeDetectedKey(requireText),
-  bytes: makeDetectedKey(() => {}),
-  string: makePlainKey(hashString),
-  uuid: makePlainKey(hashUuid),
-  int: makePlainKey(hashInt),
-  long: makePlainKey(hashLong),
+  unstated: makeDetectedKey("unstated"),
+  bytes: makeDetectedKey("bytes"),
+  string: makePlainKey("string", hashString),
+  uuid: makePlainKey("uuid", hashUuid),
+  int: makePlainKey("32-bit", hashInt),
+  long: makePlainKey("64-bit", hashLong),
   json: makeJsonKey
 }
 

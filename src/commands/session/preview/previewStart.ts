@@ -39,7 +39,9 @@ import { checkProtection } from "./checkProtection.ts"
 import { checkShareReaders } from "./checkShareReaders.ts"
 import { checkTopics } from "./checkTopics.ts"
 import { makeGapPreview } from "../gaps.ts"
-import { checkMasks, sampleRecords } from "./sample.ts"
+import { checkMasks } from "./checkMasks.ts"
+import { MaskedTypes } from "./maskedTypes.ts"
+import { sampleRecords } from "./sample.ts"
 import { describeLeftOut, describeUndecided, groupByOwnership } from "../../../topics/foreignTopics.ts"
 import { findUndecidedLoops } from "../../../topics/oppositeFlows.ts"
 
@@ -94,7 +96,8 @@ export const previewStart = Effect.fnUntraced(function*(
   if (start === null) return null
   const { choice, ownState } = start
   add(yield* reportMissingTopics(clusters.targetAdmin, flow, ownState.rejected))
-  const masks = new MaskCounts()
+  const [masks, maskedTypes] = [new MaskCounts(), new MaskedTypes(flow.name)]
+  masks.fields = maskedTypes
   const chain = yield* openFlowChain(config, flow, masks)
   const reasons = reasonsOf(choice)
   if (choice.effective !== null && choice.effective !== choice.wanted) {
@@ -198,6 +201,7 @@ export const previewStart = Effect.fnUntraced(function*(
   add(protection.findings)
   add(yield* checkShareReaders(connected, topics))
   add(yield* checkMasks({ ...connected, topics }, masks, sample))
+  add(maskedTypes.listFindings())
   const samples = sample === undefined ? null : yield* sampleRecords({ ...connected, topics }, sample)
   const unpredictable = listUnpredictable(flow)
   return {

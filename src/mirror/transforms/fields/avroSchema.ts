@@ -5,7 +5,7 @@
 import { isObject, parseJson } from "../../../util/json.ts"
 import { encodeFixed, encodeVarint, toZigZag } from "./binary.ts"
 import { findNumberKind, fitNumber, isInt32 } from "./connectSchema.ts"
-import { fitDigits, type HashKind, toDecimalKind, toHashNumber } from "./hashes.ts"
+import { fitDigits, FLOAT_KIND, type HashKind, toDecimalKind, toHashNumber, toKind } from "./hashes.ts"
 import { findNamedType, isTypeName, type NamedType, UUID } from "./namedTypes.ts"
 import type { SchemaText } from "./schemaText.ts"
 import { UnusableSchema } from "./unreadable.ts"
@@ -54,7 +54,7 @@ const makeType = (kind: AvroKind, members: Partial<AvroType> = {}): AvroType => 
   blank: members.blank ?? ZERO,
   is32Bit: members.is32Bit ?? false,
   encodeHash: members.encodeHash ?? null,
-  hashKind: members.hashKind ?? kind,
+  hashKind: members.hashKind ?? (kind === "float" ? FLOAT_KIND : kind),
   isUsuallyBlank: members.isUsuallyBlank ?? false,
   unknownName: members.unknownName ?? null,
   nullBranch: members.nullBranch ?? null
@@ -188,7 +188,10 @@ const makeFixed = (attributes: Attributes): AvroType => {
     // Readers cannot hold so many months and days, so only the milliseconds remain.
     return isDuration ? bytes.fill(0, 0, 8) : bytes
   }
-  const hashKind = findBytesKind(attributes, isDuration ? "duration" : `${size} bytes`)
+  const hashKind = findBytesKind(
+    attributes,
+    isDuration ? toKind("duration", 2 ** 32) : toKind(`${size} bytes`, 256 ** size)
+  )
   return makeType("fixed", { size, isEmpty: size === 0, blank: Buffer.alloc(size), encodeHash, hashKind })
 }
 

@@ -3,7 +3,7 @@
  * that a field's declared type can hold. The schema is part of a record, so nothing here relies on its shape.
  */
 import { isObject } from "../../../util/json.ts"
-import { fitDigits, type HashKind, toDecimalKind, toHashNumber } from "./hashes.ts"
+import { fitDigits, FLOAT_KIND, type HashKind, toDecimalKind, toHashNumber, toKind } from "./hashes.ts"
 import { JSON_BYTES } from "./jsonScanner.ts"
 import type { FittedHash, JsonType, UnknownType } from "./jsonType.ts"
 import { findNamedType, isTypeName, type NamedType } from "./namedTypes.ts"
@@ -69,8 +69,11 @@ const toUnscaled = (hash: number, schema: ConnectSchema): number => fitDigits(ha
 export const findNumberKind = (schema: NonNullable<ConnectSchema>): HashKind => {
   if (schema["name"] === DECIMAL) return toDecimalKind(readPrecision(schema))
   const range = findRange(schema)
-  if (range !== undefined) return `integer from 0 to ${range - 1}`
-  return schema["type"] === "float" ? "float" : `${INTEGER_BITS.get(schema["type"]) ?? 64}-bit`
+  if (range !== undefined) return toKind(`integer from 0 to ${range - 1}`, range)
+  if (schema["type"] === "float") return FLOAT_KIND
+  const bits = INTEGER_BITS.get(schema["type"]) ?? 64
+  // An integer of 32 bits is permuted, so no two merge.
+  return bits === 32 ? "32-bit" : toKind(`${bits}-bit`, 2 ** bits)
 }
 
 /** Reduces a hash, which is a safe integer from 0, to a JSON number of the declared type. */
@@ -155,7 +158,9 @@ class ConnectType implements JsonType {
     if (hash !== undefined) return { kind: hash.kind, json: JSON.stringify(hash.write(digest)) }
     const decimal = fitDecimalString(toHashNumber(digest), this.#schema)
     // The other formats hash a decimal's bytes, and this hashes their base64.
-    if (decimal !== null) return { kind: `${this.#numberKind} in base64`, json: `"${decimal}"` }
+    if (decimal !== null) {
+      return { kind: toDecimalKind(readPrecision(this.#schema), " in base64"), json: `"${decimal}"` }
+    }
     return { kind: this.#schema["type"] === "bytes" ? "bytes in base64" : "string", json: `"${digest}"` }
   }
 

@@ -8,7 +8,20 @@ export type Hash = (data: string | Buffer) => string
  * Names the form that a field's type gives its hash, such as "string", "uuid", "bytes", "32-bit" or "64-bit". The hashes of one value
  * are equal only in fields of one kind.
  */
-export type HashKind = string
+export type HashKind = string | NarrowKind
+
+/** A kind with so few values that different ones are likely to share a hash, which a key must not. */
+interface NarrowKind {
+  readonly narrow: string
+}
+
+/** With this many values, a million keys have a chance of 0.5% that two of them merge. */
+const MIN_WIDE_VALUES = 1e14
+
+/** For a type that has only this many values. */
+export const toKind = (name: string, values: number): HashKind => values < MIN_WIDE_VALUES ? { narrow: name } : name
+
+export const nameKind = (kind: HashKind): string => typeof kind === "string" ? kind : kind.narrow
 
 export const makeHash = (secret: string): Hash => {
   const key = createSecretKey(Buffer.from(secret))
@@ -50,7 +63,10 @@ const MAX_DECIMAL_DIGITS = 15
 
 const countDigits = (precision: number): number => Math.max(1, Math.min(precision, MAX_DECIMAL_DIGITS))
 
-export const toDecimalKind = (precision: number): HashKind => `decimal of ${countDigits(precision)} digits`
+export const toDecimalKind = (precision: number, suffix = ""): HashKind =>
+  toKind(`decimal of ${countDigits(precision)} digits${suffix}`, 10 ** countDigits(precision))
+
+export const FLOAT_KIND = toKind("float", 2 ** 24)
 
 /** Reduces a hash to the unscaled value of a decimal with this precision. */
 export const fitDigits = (hash: number, precision: number): number => hash % 10 ** countDigits(precision)

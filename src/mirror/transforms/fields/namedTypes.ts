@@ -3,7 +3,7 @@
  * and its hash must be values of that type. Copies are joined with earlier ones, so an entry must never change a valid result.
  */
 import { isObject } from "../../../util/json.ts"
-import { type HashKind, NIL_UUID, toHashNumber, toUuid } from "./hashes.ts"
+import { type HashKind, NIL_UUID, toHashNumber, toKind, toUuid } from "./hashes.ts"
 
 export type Constant = string | number | Buffer
 
@@ -59,7 +59,7 @@ const toSeconds = (digest: string): number => toHashNumber(digest) % 2 ** 31
 
 export const UUID = makeText(NIL_UUID, "uuid", toUuid)
 const TIMESTAMP = makeText("1970-01-01T00:00:00Z", "timestamp as text", toTimestamp)
-const TIME = makeText("00:00:00Z", "time as text", toTime)
+const TIME = makeText("00:00:00Z", toKind("time as text", DAY_MS), toTime)
 
 const DATE_PARTS = { year: makeConstant(1970), month: makeConstant(1), day: makeConstant(1) }
 const TIME_PARTS = listUnhashed("hours", "minutes", "seconds", "nanos")
@@ -99,8 +99,12 @@ const NAMED_TYPES: ReadonlyMap<unknown, Entry> = new Map([
   }),
   ...inPackage("io.debezium.time", {
     Date: { range: DAYS },
-    Interval: makeText("P0Y0M0DT0H0M0S", "interval as text", (digest) => `P0Y0M0DT0H0M${toSeconds(digest)}S`),
-    IsoDate: makeText("1970-01-01Z", "date with an offset", (digest) => `${toDate(digest)}Z`),
+    Interval: makeText(
+      "P0Y0M0DT0H0M0S",
+      toKind("interval as text", 2 ** 31),
+      (digest) => `P0Y0M0DT0H0M${toSeconds(digest)}S`
+    ),
+    IsoDate: makeText("1970-01-01Z", toKind("date with an offset", DAYS), (digest) => `${toDate(digest)}Z`),
     IsoTime: TIME,
     IsoTimestamp: TIMESTAMP,
     MicroDuration: USUAL,
@@ -173,12 +177,12 @@ export const isTypeName = (name: unknown): name is string =>
 /** The values of JSON Schema's `format`. */
 export const STRING_FORMATS: ReadonlyMap<unknown, NamedType> = new Map(Object.entries({
   "date-time": TIMESTAMP,
-  date: makeText("1970-01-01", "date as text", toDate),
+  date: makeText("1970-01-01", toKind("date as text", DAYS), toDate),
   time: TIME,
-  duration: makeText("P0D", "duration as text", (digest) => `PT${toSeconds(digest)}S`),
+  duration: makeText("P0D", toKind("duration as text", 2 ** 31), (digest) => `PT${toSeconds(digest)}S`),
   email: makeText("blank@example.invalid", "email", (digest) => `${digest.slice(0, 16)}@example.invalid`),
   uri: makeText("https://example.invalid", "uri", (digest) => `https://example.invalid/${digest.slice(0, 16)}`),
-  ipv4: makeText("0.0.0.0", "ipv4", (digest) => Buffer.from(digest, "hex").subarray(0, 4).join(".")),
+  ipv4: makeText("0.0.0.0", toKind("ipv4", 2 ** 32), (digest) => Buffer.from(digest, "hex").subarray(0, 4).join(".")),
   ipv6: makeText("::", "ipv6", (digest) => digest.slice(0, 32).replace(/.{4}(?!$)/g, "$&:")),
   uuid: UUID
 }))

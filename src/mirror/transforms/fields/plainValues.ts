@@ -3,7 +3,7 @@
  * earlier ones, so a new candidate goes after the others.
  */
 import { type ConnectSchema, findNumberKind, fitNumber } from "./connectSchema.ts"
-import { toHashNumber, toUuid } from "./hashes.ts"
+import { type HashKind, toHashNumber, toKind, toUuid } from "./hashes.ts"
 import type { FittedHash } from "./jsonType.ts"
 import { findNamedType, type NamedType, STRING_FORMATS } from "./namedTypes.ts"
 import { makePatternSample } from "./patternSample.ts"
@@ -171,14 +171,15 @@ export class PlainValues {
     }
     const lowest = findLowest(this.#range)
     const isUnchanged = lowest === 0 && max >= 2 ** 52
+    const name = `integer from ${lowest}${max === Infinity ? "" : ` to ${max}`}`
     const unbounded = findNumberKind(this.#declared) === "32-bit" ? "unsigned 32-bit" : "64-bit"
-    const kind = isUnchanged ? unbounded : `integer from ${lowest}${max === Infinity ? "" : ` to ${max}`}`
+    const kind = isUnchanged ? unbounded : toKind(name, max - lowest + 1)
     return { kind, json: String(lowest + hash % (max - lowest + 1)) }
   }
 
   #listOtherStrings(digest: string): ReadonlyArray<FittedHash> {
     const { branches } = this.#options
-    const toHash = (kind: string, text: string): FittedHash => ({ kind, json: `"${text}"` })
+    const toHash = (kind: HashKind, text: string): FittedHash => ({ kind, json: `"${text}"` })
     if (this.#named?.hash) return []
     const uuid = toUuid(digest)
     // Some patterns ask for the version and the variant of a random UUID.
@@ -201,7 +202,7 @@ export class PlainValues {
       const range = findRange(group, step)
       const lowest = findLowest(range)
       const count = Math.min(range.max - lowest + 1, Math.floor(2 ** 52 / Math.max(1, step)))
-      const kind = `one of ${count} multiples of ${step} from ${lowest * step}`
+      const kind = toKind(`one of ${count} multiples of ${step} from ${lowest * step}`, count)
       const toHash = (n: number) => ({ kind, json: String((lowest + (toHashNumber(digest) + n) % count) * step) })
       return count > 0 && Number.isFinite(lowest) ? Array.from({ length: MULTIPLES_TRIED }, (_, n) => toHash(n)) : []
     })

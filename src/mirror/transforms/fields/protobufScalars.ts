@@ -1,6 +1,6 @@
 /** Protobuf's wire types, and how each scalar type is encoded. */
 import { decodeVarint, encodeFixed, encodeVarint, fromZigZag, toZigZag } from "./binary.ts"
-import { type HashKind, toHashNumber } from "./hashes.ts"
+import { FLOAT_KIND, type HashKind, toHashNumber } from "./hashes.ts"
 import type { NamedType } from "./namedTypes.ts"
 
 export const [VARINT, FIXED_64, WITH_LENGTH, GROUP_START, GROUP_END, FIXED_32] = [0, 1, 2, 3, 4, 5]
@@ -103,7 +103,7 @@ export const SCALARS: ReadonlyMap<string, Scalar> = new Map(Object.entries({
   sfixed32: as32Bit(makeFixed(4, (bytes, at) => bytes.readInt32LE(at), (bytes, hash) => bytes.writeInt32LE(hash | 0))),
   float: {
     ...makeFixed(4, (bytes, at) => bytes.readFloatLE(at), (bytes, hash) => bytes.writeFloatLE(hash)),
-    hashKind: "float"
+    hashKind: FLOAT_KIND
   },
   fixed64: makeFixed(8, (bytes, at) => bytes.readBigUInt64LE(at), (bytes, hash) => bytes.writeBigInt64LE(BigInt(hash))),
   sfixed64: makeFixed(8, (bytes, at) => bytes.readBigInt64LE(at), (bytes, hash) => bytes.writeBigInt64LE(BigInt(hash))),

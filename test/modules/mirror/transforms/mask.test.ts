@@ -166,6 +166,24 @@ describe("Mask's key", () => {
     assert.deepStrictEqual(maskKey(key, { key: "fields" }, schemas), key)
   })
 
+  it.each([
+    [toKeyRecord({ type: "int", logicalType: "date" }), "\x02"],
+    [toKeyRecord({ type: "bytes", logicalType: "decimal", precision: 9 }), "\x02\x07"],
+    [toJsonSchema({ type: "integer", "connect.type": "int16" }), `{"id":7}`],
+    [toJsonSchema({ type: "integer", minimum: 1, maximum: 99_999 }), `{"id":7}`]
+  ])(
+    "fails if its type is so narrow that hashes would merge, unless it is kept or hashed as bytes: %j",
+    (schema, body) => {
+      const [key, schemas] = [framed(body), toSchemas([schema], [1])]
+      for (const params of [HASH, { key: "fields", "hash.fields": "id" }]) {
+        assert.throws(() => maskKey(key, params, schemas), /^the key has the field id, with a type of so few values/)
+      }
+      assert.deepStrictEqual(maskKey(key, { key: "fields" }, schemas), key)
+      const hashed = openMask({ "hash.fields": "id" }, schemas).maskValue(key)
+      assert.deepStrictEqual(maskKey(key, withFormat("bytes"), schemas), hashed)
+    }
+  )
+
   it("stays distinct with 32 bits, where a hash would collide, and joins with the same field of a value", () => {
     const schemas = toSchemas([toJsonSchema({ type: "integer", "connect.type": "int32" })])
     const { mask } = openMask({ "hash.fields": "id", ...HASH }, schemas)

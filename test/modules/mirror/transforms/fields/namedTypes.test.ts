@@ -3,7 +3,7 @@ import avro from "avsc"
 import { assert, describe, it } from "vitest"
 import { makeBuiltin } from "../../../../../src/mirror/transforms/builtin.ts"
 import { findDocument, readDocument } from "../../../../../src/mirror/transforms/fields/documents.ts"
-import { makeHash, makePermutation, toUuid } from "../../../../../src/mirror/transforms/fields/hashes.ts"
+import { makeHash, makePermutation, toUuid, nameKind } from "../../../../../src/mirror/transforms/fields/hashes.ts"
 import { parsePath } from "../../../../../src/mirror/transforms/fields/paths.ts"
 import { FieldRules } from "../../../../../src/mirror/transforms/fields/rules.ts"
 import type { SchemaText } from "../../../../../src/mirror/transforms/fields/schemaText.ts"
@@ -55,7 +55,7 @@ const listReports = ({ schema, value }: Sample, hashed: ReadonlyArray<string>): 
     hidesUndeclared: true,
     hash: makeHash(SECRET),
     permute: makePermutation(SECRET),
-    onHashed: (path, kind) => void reports.push(`${path}: ${kind}`),
+    onHashed: (path, kind) => void reports.push(`${path}: ${nameKind(kind)}`),
     onUnknownType: (path, name) => void reports.push(`${path} is ${name}`)
   })
   readDocument(rules, findDocument(toRecord({ value }), "value", value, toSchemas([schema])))
