@@ -109,7 +109,7 @@ tests:
             exp_annotations:
               summary: The mask m of flow f finds no field in t.
               description: &unmasked A field may be reaching the target unmasked. /status names the path. Correct it, or exempt the topic with a predicate.
-              runbook: &masks docs/reference/transforms.md#whether-a-mask-matches
+              runbook: &masks docs/reference/transforms.md#what-may-leave
           - exp_labels: { severity: warning, flow: f, transform: "n" }
             exp_annotations: { summary: The mask n of flow f finds no field in any topic., description: *unmasked, runbook: *masks }
       - { eval_time: 12m, alertname: OnceoverMaskUnmatched, exp_alerts: [] }

@@ -473,7 +473,7 @@ groups:
         annotations:
           summary: The mask {{ $labels.transform }} of flow {{ $labels.flow }} finds no field in {{ or $labels.topic "any topic" }}.
           description: A field may be reaching the target unmasked. /status names the path. Correct it, or exempt the topic with a predicate.
-          runbook: docs/reference/transforms.md#whether-a-mask-matches
+          runbook: docs/reference/transforms.md#what-may-leave
 
       - alert: OnceoverRecordsRepaired
         expr: sum by (flow) (increase(onceover_records_repaired_total[1h])) > 0
