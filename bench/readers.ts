@@ -12,7 +12,7 @@ import type { Delivery } from "../src/mirror/sources/delivery.ts"
 import { openLaneChains } from "../src/mirror/transforms/build.ts"
 import { parseSchema } from "../src/mirror/transforms/fields/sourceSchemas.ts"
 import { encodePrefix } from "../src/mirror/transforms/fields/wireFormat.ts"
-import { GROUPS, type Row, ROWS } from "./costs/rows.ts"
+import { GROUPS, type Row, ROWS, TABLE_TOPICS } from "./costs/rows.ts"
 import { makeDocuments } from "./costs/sources.ts"
 import { encodeOrders, SCHEMAS } from "./transforms/formats.ts"
 
@@ -22,10 +22,10 @@ const { positionals, values } = parseArgs({
 })
 const valueBytes = Number(values.bytes)
 const BATCH_BYTES = 16_384
-const ROUND_BYTES = 5_000_000
-const documents = makeDocuments(valueBytes, ROUND_BYTES / valueBytes)
+const TOPIC_BYTES = 200_000
+const documents = makeDocuments(valueBytes, Math.ceil(TOPIC_BYTES / valueBytes))
 
-const makeDelivery = ({ source: { format, schemaId = 0 } = {} }: Row): Delivery => {
+const makeDelivery = ({ source: { format, schemaId = 0 } = {} }: Row, topic: string): Delivery => {
   const bodies = format === undefined
     ? documents.map((json) => Buffer.from(json))
     : encodeOrders(format, documents).map((body) => Buffer.concat([encodePrefix(schemaId), body]))
@@ -45,7 +45,7 @@ const makeDelivery = ({ source: { format, schemaId = 0 } = {} }: Row): Delivery 
     }))
   }).flat()
   const ranges = [{ first: 0, last: bodies.length - 1, deliveryCount: 1 }]
-  return { topic: "orders", topicId: "orders", partition: 0, batches, ranges, acquiredAtMs: 0, token: null }
+  return { topic, topicId: topic, partition: 0, batches, ranges, acquiredAtMs: 0, token: null }
 }
 
 /** Returns a function that copies the row's records once, and returns the microseconds for each. */
@@ -56,13 +56,15 @@ const prepare = Effect.fnUntraced(function*(row: Row) {
   const format = row.source?.format
   const schema = format === undefined ? null : parseSchema({ ...SCHEMAS[format], references: [] })
   const chain = (yield* openLaneChains(specs, { schemas: { find: () => schema, isForKeys: () => false } }))()
-  const delivery = makeDelivery(row)
+  const deliveries = Array.from({ length: TABLE_TOPICS }, (_, n) => makeDelivery(row, `orders-${n}`))
   return async (): Promise<number> => {
     const before = process.cpuUsage()
-    const { failures } = await copyDelivery(delivery, { targetTopic: "copy", chain, ordered: true })
-    if (failures[0] !== undefined) throw failures[0].error
+    for (const delivery of deliveries) {
+      const { failures } = await copyDelivery(delivery, { targetTopic: `east.${delivery.topic}`, chain, ordered: true })
+      if (failures[0] !== undefined) throw failures[0].error
+    }
     const { system, user } = process.cpuUsage(before)
-    return (user + system) / documents.length
+    return (user + system) / documents.length / deliveries.length
   }
 })
 

@@ -1,4 +1,5 @@
 /** Measures one row on one source. onceover gets a new process for each, and MirrorMaker 2 keeps its warm worker. */
+import { Record } from "effect"
 import { globSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { splitBatches } from "../../src/kafka/wire/batch/recordBatch.ts"
@@ -89,7 +90,7 @@ const measureMirrorMaker = async (run: Run): Promise<Figures> => {
     sourcePrefix,
     workload,
     variant: "plain",
-    connector: row.settings ?? {}
+    connector: Record.map(row.settings ?? {}, String)
   } as const
   const mirror = await run.mirrorMaker().start(job)
   resetPeak(mirror.pid)

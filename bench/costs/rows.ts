@@ -3,7 +3,7 @@ import { join } from "node:path"
 import type { Codec } from "../shapes.ts"
 import { KEPT_EVERY, type SourceSpec } from "./sources.ts"
 
-export type Settings = Readonly<Record<string, string | number | boolean>>
+export type Settings = Readonly<Record<string, string | number | boolean | object>>
 
 export interface Row {
   readonly source?: SourceSpec
@@ -70,6 +70,9 @@ const BUILT_IN: Readonly<Record<string, Row>> = {
 
 const KEPT = { keep: "orderId, status, customer.id", key: "keep" }
 const HASHED = { ...KEPT, "hash.fields": "customer.email", "hash.secret": HASHES["hash.secret"] }
+/** The readers' benchmark spreads its records over this many topics. */
+export const TABLE_TOPICS = 30
+const TABLE = Object.fromEntries(Array.from({ length: TABLE_TOPICS }, (_, n) => [n === 0 ? ".*" : `orders-${n}`, KEPT]))
 /** It drops no record, so that all arrive. */
 const BY_FIELD = {
   ...transform("Filter", { predicate: "city" }),
@@ -97,6 +100,7 @@ const FIELDS: Readonly<Record<string, Row>> = {
   },
   "mask-hashes": { settings: transform("MaskJson", HASHES), isMasked: true, baseline: "header" },
   ...makeFormatRows("json"),
+  "mask-table": { settings: transform("Mask", { topics: TABLE }), isMasked: true, baseline: "mask-json" },
   ...makeFormatRows("json-schema", { format: "json-schema", schemaId: 7 }),
   ...makeFormatRows("avro", { format: "avro", schemaId: 7 }),
   ...makeFormatRows("protobuf", { format: "protobuf", schemaId: 7 })

@@ -7,7 +7,10 @@ import { findTopicStart } from "../../src/config/flowStart.ts"
 import { parseConfig } from "../../src/config/load.ts"
 import { compilePatterns } from "../../src/config/pattern.ts"
 import type { ResolvedFlow } from "../../src/config/types.ts"
+import { buildChain } from "../../src/mirror/transforms/build.ts"
 import { makeBuiltin } from "../../src/mirror/transforms/builtin.ts"
+import { EMPTY_CHAIN } from "../../src/mirror/transforms/chain.ts"
+import { findUnmaskedTopics } from "../../src/topics/unmaskedTopics.ts"
 import { PROVENANCE_HEADER, readProvenance } from "../../src/topics/provenanceHeader.ts"
 
 export interface Shape {
@@ -66,6 +69,29 @@ const masking = (params: Readonly<Record<string, string>>, json: string) => {
   return () => makeBuiltin({ name: "mask", type: "MaskJson", params: new Map(Object.entries(params)) }).apply(record)
 }
 
+const MASKED_RECORD = {
+  partition: 0,
+  offset: 0,
+  timestamp: 0n,
+  key: null,
+  value: Buffer.from(`{"id":1,"card":2}`),
+  headers: []
+}
+
+/** Loads a table, selects a topic for each entry, and masks a record of each. */
+const maskingByTable = (count: number, toPattern: (name: string) => string) => {
+  const topics = times(count, (n) => ({ source: topic(n), sourceId: "", partitions: 1, target: `east.${topic(n)}` }))
+  const table = keys(count, (n) => ({ [toPattern(topic(n))]: { keep: ["id"], key: "keep" } }))
+  return loadingFlow({ transforms: "m", "transforms.m.type": "Mask", "transforms.m.topics": table }, (flow) => {
+    assert.equal(findUnmaskedTopics(flow, topics).length, 0)
+    const { apply } = buildChain(flow.transforms) ?? EMPTY_CHAIN
+    for (const { source, target } of topics) {
+      const outcome = apply({ ...MASKED_RECORD, topic: target, sourceTopic: source })
+      assert("record" in outcome && String(outcome.record.value) === `{"id":1}`)
+    }
+  })
+}
+
 const PADDING = JSON.stringify("x".repeat(400))
 const nestObjects = (depth: number): string => `${`{"pad":${PADDING},"a":`.repeat(depth)}1${"}".repeat(depth)}`
 const nestArrays = (depth: number): string => `${"[".repeat(depth)}1${`,${PADDING}]`.repeat(depth)}`
@@ -106,6 +132,8 @@ export const SHAPES: Readonly<Record<string, Shape>> = {
         (flow) => assert(times(n, topic).every((name) => findTopicStart(flow, name) === "latest"))
       )
   },
+  "a mask's table of names": { usual: 100, prepare: (n) => maskingByTable(n, (name) => name) },
+  "a mask's table of patterns": { usual: 100, prepare: (n) => maskingByTable(n, (name) => `${name}(-v\\d)?`) },
   "failover.accept": {
     usual: 500,
     prepare: (n) =>

@@ -30,15 +30,12 @@ const suggestEntry = (
   topic: string
 ): ReadonlyArray<Remedy> => {
   const canHash = params.has("hash.secret") && partitioning !== undefined
-  const where = `add this entry to transforms.${name}.topics`
-  const entry = `${toYamlKey(topic)}: { keep: [], key: ${canHash ? "hash" : "keep"} }`
+  const [key, table] = [toYamlKey(topic), `transforms.${name}.topics`]
+  const entry = `${key}: { keep: [], key: ${canHash ? "hash" : "keep"} }`
+  const purpose = canHash ? "To mask its records" : "To mask its records, but not their keys"
   return [
-    {
-      text: `To mask its records${
-        canHash ? "" : ", but not their keys"
-      }, ${where}, and list in keep the fields that may pass: ${entry}`
-    },
-    { text: `If it has nothing to mask, ${where}: ${toYamlKey(topic)}: public` }
+    { text: `${purpose}, add ${entry} to ${table}, and list in keep the fields that may pass` },
+    { text: `If it has nothing to mask, add ${key}: public to ${table}` }
   ]
 }
 
@@ -48,8 +45,9 @@ const suggestTable = ({ transforms }: ResolvedFlow, topics: ReadonlyArray<Mirror
   while (transforms.some((spec) => spec.name === name)) name += "2"
   const entries = topics.map(({ source }) => `${toYamlKey(source)}: public`).join(", ")
   return {
-    text: `To let the topics that have nothing to mask pass unchanged, add ${name} to transforms, and set ` +
-      `transforms.${name}.type: Mask, transforms.${name}.topics: { ${entries} }`
+    text:
+      `Add ${name} to transforms, and set transforms.${name}.type: Mask and transforms.${name}.topics: { ${entries} } ` +
+      "to let those topics pass unchanged. Leave out of it each topic that has something to mask"
   }
 }
 
@@ -61,7 +59,7 @@ const suggestPattern = (masks: ReadonlyArray<TopicTransform>, source: string): R
   const { name, params } = chosen.spec.predicate
   const pattern = [params.get("pattern"), ...chosen.names.map(toNamePattern)].join("|")
   return [{
-    text: `To mask the topic with transform "${chosen.spec.name}", set predicates.${name}.pattern: ${pattern}`
+    text: `Set predicates.${name}.pattern: ${pattern} to mask the topic with transform "${chosen.spec.name}"`
   }]
 }
 

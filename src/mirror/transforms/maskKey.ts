@@ -64,13 +64,15 @@ const makeKeyReader = (options: RuleOptions, schemas: SourceSchemas | null, allo
   }
 }
 
-/** The key has lost nothing if it would be the same with all unnamed fields left in it. */
+/** The key has lost nothing if it has no unnamed value, and would be the same with all that is unnamed left in it. */
 const makeFieldsKey: MakeKeyMask = (options, schemas) => {
+  let hasUnnamed = false
   const readMasked = makeKeyReader(options, schemas)
-  const readWhole = makeKeyReader({ ...options, unlisted: "copy" }, schemas)
+  const readWhole = makeKeyReader({ ...options, unlisted: "report", onValue: () => void (hasUnnamed = true) }, schemas)
   return (record, key, observer) => {
+    hasUnnamed = false
     const masked = readMasked(record, key, observer)
-    if (!masked.equals(readWhole(record, key, NO_OBSERVER))) throw new UnreadableDocument(UNNAMED_FIELD)
+    if (!masked.equals(readWhole(record, key, NO_OBSERVER)) || hasUnnamed) throw new UnreadableDocument(UNNAMED_FIELD)
     return masked
   }
 }

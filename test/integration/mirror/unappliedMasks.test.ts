@@ -56,7 +56,7 @@ describe("a mask that would hide nothing", () => {
     for (const args of [["check"], ["run", "--until-caught-up"]]) {
       const { code, output } = await runOnceover({ config: configure(topic, only(topic)), args })
       assert.strictEqual(code, 1, output)
-      assert.include(output, `would hide nothing in ${topic}`)
+      assert.include(output, `${topic} is not mirrored, because no mask selects it`)
       assert.include(output, `${topic}|east[.]${topic}`)
     }
     assert.isEmpty(await readCopies(topic))

@@ -8,7 +8,7 @@ import { createHmac } from "node:crypto"
 import { readFileSync, writeFileSync } from "node:fs"
 import { onTestFinished, vi } from "vitest"
 import { openReader, readPage } from "../../../scripts/docs/runbooks/reader.ts"
-import { createTopics, deleteTopics } from "../../kit/admin.ts"
+import { createTopics, deleteTopics, listTopics } from "../../kit/admin.ts"
 import { readTopics } from "../../kit/auditor.ts"
 import { loadConfluentSerdes } from "../../kit/confluentSerdes.ts"
 import { cluster, type KafkaCluster } from "../../kit/kafka.ts"
@@ -57,7 +57,10 @@ const openSerdes = async () => {
   servers[1].add("local", { schema: `"double"` })
   for (const [name, types] of Object.entries(SCHEMAS)) {
     const fields = Object.entries(types).map(([field, type]) => ({ name: field, type }))
-    await east.register(`${name}-value`, { schemaType: "AVRO", schema: JSON.stringify({ type: "record", name, fields }) })
+    await east.register(`${name}-value`, {
+      schemaType: "AVRO",
+      schema: JSON.stringify({ type: "record", name, fields })
+    })
   }
   const byTopic = { subjectNameStrategyType: client.SubjectNameStrategyType.TOPIC }
   return {
@@ -81,7 +84,10 @@ const openProduction = async (prod: KafkaCluster, staging: KafkaCluster) => {
   const writeOrders = (buyers: ReadonlyArray<Customer>, firstId: number, ageDays = 0) =>
     write(
       "orders",
-      buyers.map(({ id, tenant }, n) => [id, { id: firstId + n, tenant, customer: id, total: 12.5, card: `4111-${firstId + n}` }]),
+      buyers.map((
+        { id, tenant },
+        n
+      ) => [id, { id: firstId + n, tenant, customer: id, total: 12.5, card: `4111-${firstId + n}` }]),
       ageDays
     )
   await createTopics(prod, [
@@ -100,8 +106,13 @@ const openProduction = async (prod: KafkaCluster, staging: KafkaCluster) => {
 
   /** The customers that a consumer of the copy has, and the orders. */
   const readCopies = async (prefix = "prod") => {
-    const [ofCustomers, ofOrders] = [await readTopics(staging, [`${prefix}.customers`]), await readTopics(staging, [`${prefix}.orders`])]
-    for (const { headers, key, value } of [...ofCustomers, ...ofOrders]) assert.notMatch([key, value, ...headers.flat()].join(), PRIVATE)
+    const [ofCustomers, ofOrders] = [
+      await readTopics(staging, [`${prefix}.customers`]),
+      await readTopics(staging, [`${prefix}.orders`])
+    ]
+    for (const { headers, key, value } of [...ofCustomers, ...ofOrders]) {
+      assert.notMatch([key, value, ...headers.flat()].join(), PRIVATE)
+    }
     const table = new Map<string, number>()
     for (const { key, partition, value } of ofCustomers) {
       if (value === null) table.delete(String(key))
@@ -179,8 +190,12 @@ it.live("the guide gives staging masked copies that join, forget an erased custo
     yield* assertCopies(SECRET, remaining, 750)
 
     vi.stubEnv("MASK_SECRET", NEXT_SECRET)
-    yield* runAgain("run onceover.yaml --until-caught-up", 1)
-    yield* Effect.promise(() => deleteTopics(staging, ["prod.customers", "prod.orders"]))
+    yield* runAgain("check onceover.yaml", 1, "written with another hash.secret")
+    const [, pattern] = /--delete --topic '(.*)'/.exec(readPage(GUIDE))!
+    const onStaging = [...(yield* Effect.promise(() => listTopics(staging))).keys()]
+    yield* Effect.promise(() =>
+      deleteTopics(staging, onStaging.filter((name) => new RegExp(`^${pattern}$`).test(name)))
+    )
     yield* reader.run("run --until-caught-up")
     yield* reader.run("verify --absent")
     yield* assertCopies(NEXT_SECRET, remaining, 750)
@@ -191,7 +206,10 @@ it.live("the guide gives staging masked copies that join, forget an erased custo
     yield* runAgain("run onceover.yaml --until-caught-up")
     yield* runAgain("verify onceover.yaml --absent email,card")
     const drawn = yield* Effect.promise(() => site.readCopies("some"))
-    assert.includeMembers(remaining.filter(({ tenant }) => tenant === "acme").map(({ id }) => hashId(NEXT_SECRET, id)), drawn.ids)
+    assert.includeMembers(
+      remaining.filter(({ tenant }) => tenant === "acme").map(({ id }) => hashId(NEXT_SECRET, id)),
+      drawn.ids
+    )
     assert.approximately(drawn.ids.length, 18, 12)
     assert.lengthOf(drawn.orders.filter(({ customer }) => drawn.ids.includes(customer)), 2 * drawn.ids.length)
   }))

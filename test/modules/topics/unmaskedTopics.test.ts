@@ -55,10 +55,10 @@ const listRefusals = Effect.fnUntraced(function*(world: FlowWorld, flow: Plain) 
 
 type Remedy = { readonly text: string } | undefined
 
-const readEntry = (remedy: Remedy): Plain => parse(/: ("[^"]+": .*)$/.exec(remedy!.text)![1]!)
+const readEntry = (remedy: Remedy): Plain => parse(/ add (.*) to transforms/.exec(remedy!.text)![1]!)
 
 const readSettings = (remedy: Remedy): Plain =>
-  parse(/\bset (.*)/.exec(remedy!.text)![1]!.replaceAll(", transforms.", "\ntransforms."))
+  parse(/\bset (.*?) to (mask|let) /i.exec(remedy!.text)![1]!.replace(" and ", "\n"))
 
 describe("a mask with a table", () => {
   itVirtual("masks each topic by its own entry, whose name wins over a pattern", () =>
@@ -155,7 +155,7 @@ describe("a mask with a predicate on the topic", () => {
         assert.deepStrictEqual(others.map(({ subject }) => subject.name), ["prices", "rates"])
         assert.deepStrictEqual([world.values("east.orders"), world.values("east.prices")], [[MASKED], []])
 
-        assert.include(others[0]?.remedies[1]?.text, "add named to transforms")
+        assert.include(others[0]?.remedies[1]?.text, "Add named to transforms")
         const named = { ...corrected, transforms: "mask, named", ...readSettings(others[0]?.remedies[1]) }
         world.append("orders", 0, PAID)
         assert.isEmpty(yield* listRefusals(world, named))

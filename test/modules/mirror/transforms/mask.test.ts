@@ -218,7 +218,8 @@ describe("Mask's key", () => {
   })
 
   it("fails in an envelope of which only the schema is named", () => {
-    const key = json(toEnvelope(7))
+    // Its id is what a blank would be.
+    const key = json(toEnvelope(0))
     assert.throws(() => maskKey(key, { key: "fields", keep: "schema.*" }), /neither keep nor hash.fields names/)
     assert.deepStrictEqual(maskKey(key, { key: "fields", keep: "schema.*, payload.id" }), key)
   })
