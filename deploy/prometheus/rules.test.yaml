@@ -108,7 +108,7 @@ tests:
           - exp_labels: { severity: warning, flow: f, transform: m, topic: t }
             exp_annotations:
               summary: The mask m of flow f finds no field in t.
-              description: &unmasked A field may be reaching the target unmasked. /status names the path. Correct it, or exempt the topic with a predicate.
+              description: &unmasked A field may be reaching the target unmasked, or no mask names the topic, which is then not mirrored. /status has the cause and the line to add.
               runbook: &masks docs/reference/transforms.md#what-may-leave
           - exp_labels: { severity: warning, flow: f, transform: "n" }
             exp_annotations: { summary: The mask n of flow f finds no field in any topic., description: *unmasked, runbook: *masks }

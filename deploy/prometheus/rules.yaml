@@ -481,7 +481,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The mask {{ $labels.transform }} of flow {{ $labels.flow }} finds no field in {{ or $labels.topic "any topic" }}.
-          description: A field may be reaching the target unmasked. /status names the path. Correct it, or exempt the topic with a predicate.
+          description: A field may be reaching the target unmasked, or no mask names the topic, which is then not mirrored. /status has the cause and the line to add.
           runbook: docs/reference/transforms.md#what-may-leave
 
       - alert: OnceoverRecordsRepaired
