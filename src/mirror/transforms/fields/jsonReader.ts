@@ -276,14 +276,17 @@ export const readJson = (rules: FieldRules, bytes: Buffer, from: number, type: J
   const start = skipByteOrderMark(bytes, from)
   const copy = applyRules(rules, bytes, start, type)
   if (type?.ensureFit === undefined) return copy
-  return type.ensureFit(bytes, copy, start, (exactType) => {
-    // The paths have been counted.
-    const { observer } = rules
-    rules.observer = NO_OBSERVER
-    try {
-      return applyRules(rules, bytes, start, exactType)
-    } finally {
-      rules.observer = observer
-    }
+  return type.ensureFit(bytes, copy, start, {
+    mask: (exactType) => {
+      // The paths have been counted.
+      const { observer } = rules
+      rules.observer = NO_OBSERVER
+      try {
+        return applyRules(rules, bytes, start, exactType)
+      } finally {
+        rules.observer = observer
+      }
+    },
+    hashName: (name) => rules.hasSecret ? rules.hash(name) : name
   })
 }

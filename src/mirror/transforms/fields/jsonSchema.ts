@@ -7,7 +7,7 @@
 import { isObject, parseJson } from "../../../util/json.ts"
 import { isInt32 } from "./connectSchema.ts"
 import { JSON_BYTES } from "./jsonScanner.ts"
-import type { FittedHash, JsonType, UnknownType } from "./jsonType.ts"
+import type { FittedHash, JsonType, SecondAttempt, UnknownType } from "./jsonType.ts"
 import { JsonValidator, type Violation } from "./jsonValidator.ts"
 import { findNamedType, isTypeName, type NamedType } from "./namedTypes.ts"
 import { type BlankKind, type Choice, PlainValues, toConnectSchema } from "./plainValues.ts"
@@ -159,12 +159,11 @@ class SchemaType implements JsonType {
     const isLimited = hasAnyKeyword(branches, PLAIN_LIMITS) ||
       this.#isConditionalArray && list("type").includes("array") ||
       types.hasAlternatives(branches, "string") || types.hasAlternatives(branches, "number", "integer")
-    const fitsRoot = (value: unknown) => (root: Subschema) => types.validator.accepts(root, value)
-    const accepts = (value: unknown): boolean =>
-      origin.isExact ? roots.every(fitsRoot(value)) : roots.some(fitsRoot(value))
+    const accepts = (value: unknown): boolean => roots.every((root) => types.validator.accepts(root, value))
     this.#plain = new PlainValues({
       branches,
-      accepts: isLimited || origin.preferred !== undefined ? accepts : null,
+      // Among branches, the usual value may fit one that says nothing about it. Validating the copy shows that.
+      accepts: origin.isExact && (isLimited || origin.preferred !== undefined) ? accepts : null,
       asMember: origin.asMember,
       preferred: origin.preferred ? origin.preferred.#plain : null,
       variant: origin.variant ?? 0
@@ -207,7 +206,9 @@ class SchemaType implements JsonType {
   }
 
   findBlank(first: number): Buffer {
-    return this.#take(this.#blanks[first] ??= this.#chooseBlank(first))
+    const { fits, value } = this.#blanks[first] ??= this.#chooseBlank(first)
+    if (!fits) this.#types.needsCheck = true
+    return value
   }
 
   hashNumber(digest: string): FittedHash | null {
@@ -220,7 +221,7 @@ class SchemaType implements JsonType {
     return choice && this.#take(choice)
   }
 
-  ensureFit(original: Buffer, copy: Buffer, start: number, maskAgain: (type: JsonType | null) => Buffer): Buffer {
+  ensureFit(original: Buffer, copy: Buffer, start: number, again: SecondAttempt): Buffer {
     const types = this.#types
     if (!types.needsCheck) return copy
     types.needsCheck = false
@@ -232,7 +233,9 @@ class SchemaType implements JsonType {
     const value = parse(original)
     // Only readers that do not validate can read such an original, and they read the copy too.
     if (!types.validator.accepts(root, value)) return copy
-    const second = maskAgain(narrowType(types, [root], { isExact: true, preferred: this, variant: 0 }, value, masked))
+    const second = again.mask(
+      narrowType({ again, types }, [root], { isExact: true, preferred: this, variant: 0 }, value, masked)
+    )
     types.needsCheck = false
     const violation = types.validator.explain(root, parse(second))
     if (violation !== null) throw new UnreadableDocument(describeViolation(violation))
@@ -265,12 +268,13 @@ class SchemaType implements JsonType {
  * masked field, whose value must not show.
  */
 const narrowType = (
-  types: JsonTypes,
+  context: { readonly again: SecondAttempt; readonly types: JsonTypes },
   schemas: ReadonlyArray<Subschema>,
   origin: Required<Omit<Origin, "asMember">> & Origin,
   original: unknown,
   masked: unknown
 ): JsonType | null => {
+  const { again, types } = context
   const whole = types.find(schemas, origin)
   const { preferred, variant } = origin
   if (whole === null || !isObject(original)) return whole ?? preferred
@@ -287,11 +291,11 @@ const narrowType = (
   })
   const narrowInner = (name: string, inner: ReadonlyArray<Subschema>, changes: Partial<typeof origin>) =>
     narrowType(
-      types,
+      context,
       inner,
       { ...origin, asMember: undefined, ...changes },
       getOwn(original, name),
-      getOwn(masked, name)
+      getOwn(masked, name) ?? getOwn(masked, again.hashName(name))
     )
   const required = branches.flatMap(({ keywords }) => [
     ...toList(keywords["required"]),

@@ -12,6 +12,12 @@ export interface UnknownType {
   readonly hasBlank: boolean
 }
 
+export interface SecondAttempt {
+  readonly mask: (type: JsonType | null) => Buffer
+  /** The name that a map's key has in the copy if it is hashed. */
+  readonly hashName: (name: string) => string
+}
+
 /** What a schema declares about a JSON value, so that a masked value still fits it. JSON Schema and Connect's envelope implement it. */
 export interface JsonType {
   /** Null if the schema says nothing about it. */
@@ -31,8 +37,8 @@ export interface JsonType {
   hashNumber(digest: string): FittedHash | null
   hashString(digest: string): FittedHash | null
   /**
-   * For a whole document, whose JSON starts at `start`: returns its copy, or one that `maskAgain` has made with a more exact type.
+   * For a whole document, whose JSON starts at `start`: returns its copy, or one that `again` has made with a more exact type.
    * Throws UnreadableDocument if the original fits the schema, and no copy does.
    */
-  ensureFit?(original: Buffer, copy: Buffer, start: number, maskAgain: (type: JsonType | null) => Buffer): Buffer
+  ensureFit?(original: Buffer, copy: Buffer, start: number, again: SecondAttempt): Buffer
 }

@@ -58,6 +58,7 @@ export class FieldRules {
   readonly whole: Treatment
   readonly hidesUndeclared: boolean
   readonly hash: Hash
+  readonly hasSecret: boolean
   readonly replacement: Buffer
   readonly onValue: OnValue
   readonly onUnhashable: () => void
@@ -73,6 +74,7 @@ export class FieldRules {
     this.whole = options.whole ?? "select"
     this.hidesUndeclared = options.hidesUndeclared ?? false
     this.hash = options.hash ?? failWithoutSecret
+    this.hasSecret = options.hash !== undefined
     this.#permute = options.permute
     this.replacement = options.replacement ?? Buffer.alloc(0)
     this.onValue = options.onValue ?? (() => {})

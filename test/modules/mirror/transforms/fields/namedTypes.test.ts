@@ -166,6 +166,20 @@ describe("under a JSON Schema", () => {
   it("a record that does not fit its own schema is masked all the same", () =>
     assert.deepStrictEqual(mask(toField({ type: "integer", minimum: 5 }, "five")), { user: { id: "AAAA" } }))
 
+  it("a condition is tested on the masked value, also under a map's hashed key", () => {
+    const [then, otherwise] = [{ minLength: 70 }, { maxLength: 20 }].map((code) => ({ properties: { code } }))
+    const keywords = [["if", { properties: { country: { const: "NO" } } }], ["then", then], ["else", otherwise]]
+    const entry = { properties: { country: {} }, ...Object.fromEntries(keywords) }
+    const code = "1".repeat(70)
+    const sample = toJsonSchema(
+      { properties: { by: { additionalProperties: entry } } },
+      { by: { ada: { country: "NO", code } } }
+    )
+    assert.deepStrictEqual(mask(sample, "by"), {
+      by: { [hashText("ada")]: { country: hashText("NO"), code: hashText(code).slice(0, 20) } }
+    })
+  })
+
   it("a branch shows only if the copy fits no other", () => {
     const toBranch = (kind: string, required: ReadonlyArray<string>) => ({
       properties: { kind: { const: kind } },
