@@ -107,8 +107,10 @@ class ConnectType implements JsonType {
   readonly #named: NamedType | null
   readonly #numberKind: HashKind
   readonly #blank: Buffer | null = null
-  /** The types of its members and elements, by their schemas. */
-  #inner: Map<object, JsonType> | undefined
+  /** The types of a struct's fields, by their names. */
+  #fields: Map<string, JsonType> | undefined
+  /** The type of an array's elements or a map's values, and of a map's entry as an array. */
+  #value: JsonType | null = null
   #entry: JsonType | null = null
 
   /** `asMember` is what the struct that has this field says about it. */
@@ -129,16 +131,24 @@ class ConnectType implements JsonType {
   }
 
   findMember(name: string): JsonType | null {
-    return this.#toType(findMemberSchema(this.#schema, name, false), name)
+    const known = this.#fields?.get(name)
+    if (known !== undefined) return known
+    const schema = findMemberSchema(this.#schema, name, false)
+    const { type } = this.#schema
+    if (schema === null) return null
+    if (type === "array" || type === "map") return this.#value ??= new ConnectType(schema)
+    this.#fields ??= new Map()
+    return this.#fields.getOrInsert(name, new ConnectType(schema, this.#named?.members?.get(name)))
   }
 
   findElement(index: number): JsonType | null {
-    const schema = findMemberSchema(this.#schema, String(index), true)
-    // The schema of a map's entry is a new object each time.
-    return this.#schema["type"] === "map" ? this.#entry ??= toConnectType(schema) : this.#toType(schema, "")
+    const { type } = this.#schema
+    if (type === "map") return this.#entry ??= toConnectType(findMemberSchema(this.#schema, "", true))
+    return this.findMember(type === "array" ? "" : String(index))
   }
 
   declares(name: string): boolean {
+    if (this.#fields?.has(name) === true) return true
     const { fields } = this.#schema
     return Array.isArray(fields) && findField(fields, name) !== null
   }
@@ -162,13 +172,6 @@ class ConnectType implements JsonType {
       return { kind: toDecimalKind(readPrecision(this.#schema), " in base64"), json: `"${decimal}"` }
     }
     return { kind: this.#schema["type"] === "bytes" ? "bytes in base64" : "string", json: `"${digest}"` }
-  }
-
-  #toType(schema: ConnectSchema, name: string): JsonType | null {
-    if (schema === null) return null
-    this.#inner ??= new Map()
-    return this.#inner.get(schema) ??
-      this.#inner.getOrInsert(schema, new ConnectType(schema, this.#named?.members?.get(name)))
   }
 }
 
