@@ -52,7 +52,11 @@ export const reportComparedKeys = (file: string, flow: ResolvedFlow, topic: Comp
   const remedies = topic.keys === "derived" && mayDeleteInCopy(flow)
     ? [{ text: "To delete them from the copy, while the flow writes nothing there", command }]
     : adviseNewCopy(file, topic)
-  return { ...finding, remedies }
+  const hasFilter = flow.transforms.some(({ type }) => type === "Filter")
+  const message = `${finding.message}${
+    hasFilter ? ". A key also counts if the filters drop all its remaining records" : ""
+  }`
+  return { ...finding, message, remedies }
 }
 
 export const needsKeyComparison = (topic: CompactedTopic): boolean =>

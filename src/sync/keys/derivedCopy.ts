@@ -1,6 +1,7 @@
 /**
  * Finds the deleted keys in a copy whose keys are masked, filtered or placed by key. It compares the copy's keys with the images of
- * the source's, over all partitions. The filters are not applied, so a key counts as deleted only if the source has no record of it.
+ * the source's, over all partitions. A key counts as deleted if a new copy would not get it: the source has no record of it, or only
+ * values that a filter drops.
  */
 import { Effect } from "effect"
 import type { ControlRecords } from "../../flow/control/recordKind.ts"
@@ -11,6 +12,8 @@ import { findTopic } from "../../kafka/admin/internalTopic.ts"
 import type { Rec } from "../../kafka/wire/batch/records.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
 import { partitionIndexes, partitionName } from "../../kafka/wire/partitionName.ts"
+import { buildChain } from "../../mirror/transforms/build.ts"
+import { nameBeforeRouting } from "../../mirror/transforms/routed.ts"
 import { IN_COMMAND } from "../../mirror/transforms/fields/sourceSchemas.ts"
 import { hasSecretsOf, makeImageFinder } from "../../topics/keyImages.ts"
 import { MAX_KEYS } from "../../util/keyTable.ts"
@@ -51,6 +54,9 @@ export const compareDerivedCopy = Effect.fnUntraced(
     const schemas = yield* openTransformSchemas(config, flow, IN_COMMAND)
     const findImage = makeImageFinder(flow, topic, yield* findFingerprint(parts, records, topic), schemas)
     const mapping = yield* openIdMapping(parts, topic)
+    const filtering = flow.transforms.slice(0, flow.transforms.findLastIndex(({ type }) => type === "Filter") + 1)
+    const filters = buildChain(filtering, { schemas })
+    const names = { sourceTopic: topic.source, topic: nameBeforeRouting(topic) }
     let failure: Unavailable | undefined
 
     /** A key without an image fails the comparison, because the copy may have it from a time when it had one. */
@@ -58,6 +64,9 @@ export const compareDerivedCopy = Effect.fnUntraced(
       const mapped = (await mapping?.mapIds(topic.source, found, () => false))?.records ?? found
       const images: Array<Rec> = []
       for (const record of mapped) {
+        if (record.value !== null && (await filters?.apply({ ...record, ...names, partition }))?.kind === "drop") {
+          continue
+        }
         const outcome = await findImage(record)
         if (outcome.kind === "keep") images.push({ ...record, key: outcome.record.key })
         if (outcome.kind !== "failed") continue

@@ -66,7 +66,7 @@ const makeSite = async (settings: Config, configs = {}) => {
 
 /** The options of a printed command. Each run of the kit has its own file. */
 const findOptions = (output: string, command: string): string =>
-  new RegExp(`onceover ${command} \\S+ (.*)`).exec(output)?.[1]?.replaceAll("'", "") ?? assert.fail(output)
+  new RegExp(`onceover ${command} \\S+ ([^"\\n]*)`).exec(output)?.[1]?.replaceAll("'", "") ?? assert.fail(output)
 
 it.concurrent("the proof fails for a copy that has each id beside its hash", async () => {
   const site = await makeSite({ "transforms.mask.keep": "id, tenant" })

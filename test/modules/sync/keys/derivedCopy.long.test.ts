@@ -1,11 +1,13 @@
 /** Deletions reach a copy with masked keys, also if their tombstones expire between two runs. */
-import { assert, describe } from "@effect/vitest"
+import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { writeFileSync } from "node:fs"
 import { join } from "node:path"
 import type { Plain } from "../../../kit/configFile.ts"
 import { itVirtual } from "../../../kit/virtualTime.ts"
 import { valuesOf } from "../../service/flowWorld.ts"
+import { operate } from "../../commands/operate.ts"
+import { framed, makeWorld, schema } from "../schemas/world.ts"
 import {
   COPY,
   findPrinted,
@@ -128,6 +130,19 @@ describe("a copy with hashed keys whose tombstones have expired", () => {
       })
   )
 
+  itVirtual("loses a key that has moved to another tenant, as a new copy would", () =>
+    Effect.gen(function*() {
+      const world = yield* makeMaskedWorld()
+      world.putUsers(["stays", "moves"])
+      yield* world.command(RUN, ONE_TENANT)
+      world.putUsers(["moves"], "other")
+      for (const partition of [0, 1, 2, 3]) world.east.compact("users", partition)
+      yield* world.command("keys --delete", ONE_TENANT)
+      yield* world.command(RUN, ONE_TENANT)
+      assert.deepStrictEqual(world.listLiveKeys(), [hash("stays")])
+      yield* world.command("verify --absent email --from 0", ONE_TENANT)
+    }))
+
   itVirtual("loses no key to a file with another secret", () =>
     Effect.gen(function*() {
       const world = yield* makeLateWorld(hashKeys())
@@ -205,3 +220,22 @@ describe("a copy with hashed keys whose tombstones have expired", () => {
       assert.notInclude(yield* world.command("check", flow), "keys-not-compared")
     }))
 })
+
+it.live("finds a deleted Avro key in a copy with translated schema ids", () =>
+  Effect.gen(function*() {
+    const flow = { ...hashKeys({ keep: "text" }), "group.protocol": "consumer", partitioning: "key" }
+    const world = yield* makeWorld(flow, { kip848: true })
+    world.from.add("users-key", schema("Key"))
+    world.from.add("users-value", schema("User"))
+    world.east.createTopic("users", { settings: { "cleanup.policy": "compact" } })
+    for (const name of ["ada", "bob"]) {
+      world.write("users", [{ key: framed(1, `\x06${name}`), value: framed(2, "\x04NZ") }])
+    }
+    yield* world.runAs({}, { untilCaughtUp: true })
+    world.east.punchHole("users", 0, 0, 0)
+    const request = { command: "keys", flow: null, topic: null, deletes: true } as const
+    yield* operate(yield* world.config({}), request)
+    const [ada, , ...added] = world.records(COPY)
+    assert.strictEqual(world.nameOf(ada!.key), "Key")
+    assert.deepStrictEqual(added.map(({ key, value }) => [key, value]), [[ada!.key, null]])
+  }))
