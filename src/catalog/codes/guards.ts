@@ -164,7 +164,7 @@ export const GUARD_FINDINGS = {
     ...RUN,
     severity: "problem",
     about:
-      "The flow leaves out a topic whose copy was written with another mask of the key, because a key's new records and its tombstone would miss its earlier records. The copy stores the method, `key.format`, the paths of `key: fields`, and a fingerprint of `hash.secret`. A changed format or path is accepted if it gives the topic's oldest and newest keys the same masked keys. Restore the settings, or stop every process and delete the copy, which the flow then refills. After a change of `hash.secret`, also delete the other copies whose hashed fields must still join."
+      "The flow leaves out a topic whose copy was written with another mask of the key, because a key's new records and its tombstone would miss its earlier records. The copy stores the method, `key.format`, the paths of `key: fields`, and a fingerprint of `hash.secret`. A changed format or path is accepted if it gives the topic's oldest and newest keys the same masked keys. Restore the settings, or stop every process and delete the copy, which the flow then refills. After a change of `hash.secret`, the printed steps also delete the copies that have only hashed fields, so that they join again."
   },
   "order-not-kept": {
     ...RUN,

@@ -1,4 +1,5 @@
 /** Names the compacted topics whose deleted keys may come back at a failover. Pure. */
+import { isPlacedByKey } from "../../config/partitioning.ts"
 import type { ResolvedFlow } from "../../config/types.ts"
 import { pluralize } from "../../util/plural.ts"
 import { makeCommand } from "../../flow/findings/commandText.ts"
@@ -16,7 +17,7 @@ import {
 import type { FailoverSnapshot } from "./snapshot.ts"
 import type { JudgedStarts } from "./startFindings.ts"
 
-const makeKeysCommand = (file: string, flow: ResolvedFlow, topic: string, deletes: boolean) =>
+const makeKeysCommand = (file: string, flow: ResolvedFlow, topic: string | null, deletes: boolean) =>
   makeCommand("keys", file, { flow: (flow.reverses ?? flow).name, topic, delete: deletes })
 
 /** A new copy gets only the keys that the source has. */
@@ -48,7 +49,8 @@ export const reportDeletedKeys = (file: string, flow: ResolvedFlow, topic: strin
 export const reportComparedKeys = (file: string, flow: ResolvedFlow, topic: CompactedTopic, count: number): Finding => {
   const finding = reportDeletedKeys(file, flow, topic.source, count)
   if (topic.keys === "same") return finding
-  const command = makeKeysCommand(file, flow, topic.source, true)
+  // In a flow that places by key, every copy is derived, so one command serves all its topics.
+  const command = makeKeysCommand(file, flow, isPlacedByKey(flow) ? null : topic.source, true)
   const remedies = topic.keys === "derived" && mayDeleteInCopy(flow)
     ? [{ text: "To delete them from the copy, while the flow writes nothing there", command }]
     : adviseNewCopy(file, topic)

@@ -7,7 +7,7 @@
 import { Effect } from "effect"
 import { isDeepStrictEqual } from "node:util"
 import { isMask } from "../../config/transforms.ts"
-import type { ResolvedFlow } from "../../config/types.ts"
+import type { MaskParams, ResolvedFlow } from "../../config/types.ts"
 import { listProcesses } from "../../flow/control/otherProcesses.ts"
 import type { ControlRecord, ControlRecords } from "../../flow/control/recordKind.ts"
 import { sharedSettings } from "../../flow/control/sharedSettings.ts"
@@ -46,6 +46,11 @@ const isGuarded = (flow: ResolvedFlow, topic: MirroredTopic): boolean => {
   const masks = flow.transforms.filter(isMask)
   return masks.every(({ negate }) => negate) || listTopicMasks(flow, topic.source, nameBeforeRouting(topic)).length > 0
 }
+
+const listMaskParamsOf = (flow: ResolvedFlow, topic: MirroredTopic): ReadonlyArray<MaskParams> =>
+  listTopicMasks(flow, topic.source, nameBeforeRouting(topic)).flatMap(({ params }) =>
+    params === "public" ? [] : [params]
+  )
 
 /** A topic whose fingerprint is not stored. */
 interface SwitchedTopic {
@@ -158,11 +163,17 @@ const reportRivals = (flow: ResolvedFlow, refused: RefusedTopic): Finding => {
 }
 
 /** The findings share their commands, so that a rotation of many topics is printed once. */
-const reportWritten = ({ config, flow }: KeyGuardContext, all: ReadonlyArray<RefusedTopic>): ReadonlyArray<Finding> => {
+const reportWritten = (
+  { config, flow }: KeyGuardContext,
+  all: ReadonlyArray<RefusedTopic>,
+  joined: ReadonlyArray<string>
+): ReadonlyArray<Finding> => {
+  const deleted = new Set([...all.flatMap(({ copies }) => copies), ...joined])
+  const andJoined = joined.length === 0 ? "" : ", also those whose hashed fields would no longer join"
   const rotation = toSteps(
-    "To change the keys, stop every process of the flow, and save any records that only the copies have. After that",
+    `To change the keys, stop every process of the flow, and save any records that only the copies have${andJoined}. After that`,
     [
-      makeTopicDeletion(toClusterAddress(config, flow.target), new Set(all.flatMap(({ copies }) => copies))),
+      makeTopicDeletion(toClusterAddress(config, flow.target), deleted),
       makeCommand("run", config.path, { "until-caught-up": true })
     ]
   )
@@ -178,14 +189,35 @@ const reportWritten = ({ config, flow }: KeyGuardContext, all: ReadonlyArray<Ref
   })
 }
 
+/** After a change of the secret, the copies that have hashes only in their values need a rotation too. */
+const listJoinedCopies = Effect.fnUntraced(function*(
+  context: KeyGuardContext,
+  topics: ReadonlyArray<MirroredTopic>,
+  refused: ReadonlyArray<RefusedTopic>
+) {
+  const { flow } = context
+  const rotated = refused.filter(({ earlier }) => !hasSecretsOf(flow, earlier))
+  const secrets = new Set(
+    rotated.flatMap(({ topic }) => listMaskParamsOf(flow, topic).map((params) => params.get("hash.secret")))
+  )
+  if (secrets.size === 0) return []
+  const names = new Set(refused.map(({ topic }) => topic.source))
+  const joined = topics.filter((topic) =>
+    !names.has(topic.source) && topic.use === undefined &&
+    listMaskParamsOf(flow, topic).some((params) => params.has("hash.fields") && secrets.has(params.get("hash.secret")))
+  )
+  return joined.flatMap(yield* readWrittenCopies(context, joined))
+})
+
 /** One finding for each topic that must be left out. */
 export const findSwitchedKeyMasks = Effect.fnUntraced(
   function*(context: KeyGuardContext, topics: ReadonlyArray<MirroredTopic>) {
     const refused = (yield* judgeSwitches(context, topics)).filter((one) => one.kind === "refused")
     const written = refused.filter(({ copies }) => copies.length > 0)
+    const joined = yield* listJoinedCopies(context, topics, written)
     const batches = Map.groupBy(written, (_, n) => Math.floor(n / TOPICS_PER_COMMAND))
     return [
-      ...batches.values().flatMap((batch) => reportWritten(context, batch)),
+      ...batches.values().flatMap((batch, n) => reportWritten(context, batch, n === 0 ? joined : [])),
       ...refused.filter(({ copies }) => copies.length === 0).map((one) => reportRivals(context.flow, one))
     ]
   }

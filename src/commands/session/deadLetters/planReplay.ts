@@ -31,7 +31,7 @@ import type { MirroredTopic } from "../../../topics/selectTopics.ts"
 import { replacedBelow } from "../../../flow/state/routes.ts"
 import type { SendContext } from "../context.ts"
 import { openRecordMirror } from "./mirrorRecords.ts"
-import { assertReplayable, type DeadLetterReplay, offerFullReplay } from "./refusals.ts"
+import { assertReplayable, type DeadLetterReplay, offerFullReplay, storeKeyMasks } from "./refusals.ts"
 
 /** The dead-lettered offsets of a source partition, in disjoint sets. */
 export interface DeadLetterPartition {
@@ -290,6 +290,7 @@ export const planDeadLetterReplay = Effect.fnUntraced(function*(context: SendCon
   const planned: DeadLetterAccount = { partitions: plans.map((plan) => plan.planned), ...rest }
   const apply = Effect.gen(function*() {
     if (planned.partitions.every(({ pending }) => pending.length === 0)) return planned
+    yield* storeKeyMasks(replay)
     const mirrorRecords = yield* openRecordMirror(replay)
     return { ...planned, partitions: yield* Effect.forEach(plans, (plan) => replayPartition(mirrorRecords, plan)) }
   })

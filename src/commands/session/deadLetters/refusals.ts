@@ -12,7 +12,7 @@ import { offsetsTopicName } from "../../../offsets/offsetsTopic.ts"
 import { makeCommand, makeFullReplay } from "../../../flow/findings/commandText.ts"
 import { readCommands } from "../../../flow/state/flowCommands.ts"
 import { findLastGeneration, findReplay } from "../../../flow/state/replays.ts"
-import { isMask } from "../../../config/transforms.ts"
+import { findSwitchedKeyMasks, planKeyMasks } from "../../../checks/guards/keyMaskSwitch.ts"
 import { buildChain } from "../../../mirror/transforms/build.ts"
 import { IN_COMMAND } from "../../../mirror/transforms/fields/sourceSchemas.ts"
 import { openTransformSchemas } from "../../../sync/schemas/transformSchemas.ts"
@@ -104,16 +104,27 @@ export const inspectTarget = Effect.fnUntraced(
   }
 )
 
-/** If all records of a topic have failed, no lane has found out whether its masks hide anything. */
-const findMaskRefusal = Effect.fnUntraced(function*({ clusters, config, flow, mirrored }: DeadLetterReplay) {
-  if (!flow.transforms.some(isMask)) return undefined
+const openMasks = Effect.fnUntraced(function*({ clusters, config, flow }: DeadLetterReplay) {
   const { controlLog, naming, topics } = yield* readTopicMapping(config, flow, clusters)
   const chain = buildChain(flow.transforms, { schemas: yield* openTransformSchemas(config, flow, IN_COMMAND) })
-  const context = { config, flow, clusters, controlLog, naming, chain }
+  return { config, flow, clusters, controlLog, naming, chain, topics }
+})
+
+/** If all records of a topic have failed, no lane has found out whether its masks hide anything. */
+const findMaskRefusal = Effect.fnUntraced(function*(replay: DeadLetterReplay) {
+  const { flow, mirrored } = replay
+  const context = yield* openMasks(replay)
   const trial = new MaskTrial(context, mirrored)
   yield* trial.tryEnds()
-  return [...findUnmaskedTopics(flow, topics), ...trial.listUnproven()].map(({ finding }) => finding)
+  const unmasked = [...findUnmaskedTopics(flow, context.topics), ...trial.listUnproven()].map(({ finding }) => finding)
+  return [...unmasked, ...yield* findSwitchedKeyMasks(context, context.topics)]
     .find(({ subject }) => subject.name === mirrored.source)
+}, Effect.scoped)
+
+/** The records may be the copy's first, after a correction of the key's mask. The next run must know what has written them. */
+export const storeKeyMasks = Effect.fnUntraced(function*(replay: DeadLetterReplay) {
+  const changes = yield* planKeyMasks(yield* openMasks(replay), [replay.mirrored])
+  if (changes.length > 0) yield* replay.sender.write(changes)
 }, Effect.scoped)
 
 /** Returns the ledger, unless the command is refused. */

@@ -109,6 +109,71 @@ describe("a changed mask of the key", () => {
     }))
 })
 
+describe("a rotation of the secret", () => {
+  itVirtual(
+    "also replaces the copies that have hashes only in their values, and no other",
+    () =>
+      Effect.gen(function*() {
+        const topics = {
+          users: { keep: ["tenant"], key: "hash" },
+          orders: { "hash.fields": ["user"], key: "keep" },
+          shops: "public"
+        }
+        const withSecret = (secret: string) => maskWith({ topics, "hash.secret": secret })
+        const world = yield* makeMaskedWorld({ topics: Object.keys(topics) })
+        for (const topic of ["orders", "shops"]) world.createTopic(topic)
+        world.putUsers(["user-1"])
+        world.put("order-1", { user: "user-1" }, "orders")
+        world.put("shop-1", {}, "shops")
+        yield* world.command(RUN, withSecret(SECRET))
+        const refused = yield* world.command(RUN, withSecret(OTHER_SECRET), 1)
+        assert.notInclude(refused, "east[.]shops")
+        yield* world.follow(findPrinted(refused, "kafka-topics.sh"))
+        const users = world.readRecords("east.orders").map(({ value }) => JSON.parse(String(value)).user)
+        assert.deepStrictEqual([users, world.listLiveKeys()], [[hash("user-1", OTHER_SECRET)], users])
+      })
+  )
+})
+
+describe("replay --dead-letters", () => {
+  const REPLAY = "replay --topic events --dead-letters --yes"
+  const makeFailedWorld = Effect.fnUntraced(function*(keys: ReadonlyArray<string>, code: number) {
+    const world = yield* makeMaskedWorld({
+      ...hashKeys(),
+      topics: ["events"],
+      "errors.deadletterqueue.topic.name": "dead"
+    })
+    world.east.createTopic("events")
+    world.east.append("events", 0, keys.map((key) => ({ key, value: "{}" })))
+    yield* world.command(RUN, hashKeys(), code)
+    return world
+  })
+
+  itVirtual("writes nothing with another secret", () =>
+    Effect.gen(function*() {
+      const world = yield* makeFailedWorld(["user-1", OBJECT], 0)
+      const refused = yield* world.command(REPLAY, { ...ROTATED, "transforms.mask.key.format": "bytes" }, 1)
+      assert.include(refused, "written with another hash.secret")
+      assert.lengthOf(world.readRecords("east.events"), 1)
+    }))
+
+  itVirtual(
+    "may write a copy's first records with a corrected format, with which the flow continues",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeFailedWorld([OBJECT], 1)
+        const corrected = hashKeys({ "key.format": "json" })
+        yield* world.command(REPLAY, corrected)
+        world.east.append("events", 0, [{ key: OBJECT, value: "{}" }])
+        yield* world.command(RUN, corrected)
+        assert.deepStrictEqual(
+          [world.readRecords("east.events").length, world.listLiveKeys("east.events").length],
+          [2, 1]
+        )
+      })
+  )
+})
+
 describe("a copy without a fingerprint", () => {
   const BYTES = hashKeys({ "key.format": "bytes" })
 
