@@ -1,6 +1,6 @@
 /** Builds a flow's transform chain from its configuration. A chain is null without transforms, so that batches pass through. */
 import { Effect, FiberSet, Predicate, type Scope } from "effect"
-import { isMask, isUserCode, masksKey, needsSchemas, readCallSettings } from "../../config/transforms.ts"
+import { hasPaths, isMask, isUserCode, masksKey, readCallSettings } from "../../config/transforms.ts"
 import type { TransformSpec } from "../../config/types.ts"
 import { monotonicMs } from "../../kafka/wire/retry.ts"
 import type { MaskCounts } from "../../metrics/maskCounts.ts"
@@ -75,14 +75,14 @@ export interface ChainResources {
 
 /** Carries what later transforms must know about the source's record past one that may change it. */
 const keepOrigin = (apply: ApplyStep): ApplyStep => (record) => {
-  const { key, sourceKey = key && Buffer.from(key), translatedIds } = record
-  const restore = (next: MirrorRecord | null) => next && { ...next, sourceKey, translatedIds }
+  const { key, sourceKey = key && Buffer.from(key), trail, translatedIds } = record
+  const restore = (next: MirrorRecord | null) => next && { ...next, sourceKey, trail, translatedIds }
   const result = apply(record)
   return result instanceof Promise ? result.then(restore) : restore(result)
 }
 
 const hidesOrigin = (spec: TransformSpec, later: Specs): boolean =>
-  (isUserCode(spec) && later.some(needsSchemas)) ||
+  (isUserCode(spec) && later.some(hasPaths)) ||
   ((isUserCode(spec) || masksKey(spec)) && later.some(({ predicate }) => predicate?.type === "KeySample"))
 
 const finishStep = (step: TransformStep, spec: TransformSpec, specs: Specs, { masks, schemas }: ChainResources) => {

@@ -160,7 +160,6 @@ export const fromUser = (result: unknown, record: MirrorRecord, given: Transform
   return {
     topic: next.topic,
     sourceTopic: record.sourceTopic,
-    trail: record.trail,
     partition: record.partition,
     offset: record.offset,
     timestamp,

@@ -1,6 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import type { FlowState } from "../../../src/flow/status/flowState.ts"
 import { LeftOutPeriods, QUIET_MINUTES } from "../../../src/flow/status/leftOut.ts"
+import { TransformCalls } from "../../../src/flow/status/transformCalls.ts"
 import type { FlowMetrics } from "../../../src/metrics/flowMetrics.ts"
 import { makeUnitWithoutOutput } from "../../../src/mirror/copy/copyUnit.ts"
 import type { LaneEvents } from "../../../src/mirror/laneEvents.ts"
@@ -36,6 +37,7 @@ const setUp = (mode = "share", effective = "exactly-once") => {
     skipped: 0,
     deadLettered: 0,
     leftOut: new LeftOutPeriods(),
+    transformCalls: new TransformCalls(),
     partition: () => at,
     recordMirrored: () => {},
     markNonRetriable: () => {},

@@ -10,6 +10,7 @@ import type { MirrorRecord, TransformOutcome } from "../../../src/mirror/transfo
 
 const record = (changes: Partial<MirrorRecord> = {}): MirrorRecord => ({
   topic: "east.orders",
+  sourceTopic: "orders",
   partition: 0,
   offset: 7,
   timestamp: 1_700_000_000_000n,

@@ -133,7 +133,7 @@ export const readLeftBehind = Effect.fnUntraced(function*(reader: FlowReader, re
   const checks = [checkPastCut(snapshot), checkHidden(snapshot), yield* checkStandby(reader, snapshot, opened)]
   // The readiness check tolerates failed reads, so the checks above replace what it says about stranded records.
   const others = omitIfFailoverDisabled(snapshot.flow, readiness.findings).filter(({ code }) =>
-    CATALOG[code].kind !== "stranded" && code !== "not-checked"
+    !["stranded", "unread"].includes(CATALOG[code].kind)
   )
   const left: LeftBehind = {
     findings: [...checks.flatMap(({ findings }) => findings), ...others, ...findUnpromoted(snapshot)],

@@ -59,7 +59,8 @@ describe("FieldMatches", () => {
         toTransform("m", "Mask", HASH_KEY, isTenant("a"), negate)
       ]
       const outcome = buildChain(specs)?.apply(toRecord({ key: Buffer.from("ada") }))
-      assert.deepStrictEqual(outcome, { kind: "keep", record: toRecord({ key: Buffer.from(hashText("ada")) }) })
+      assert.strictEqual(outcome.kind, "keep")
+      assert.deepInclude(outcome.record, toRecord({ key: Buffer.from(hashText("ada")) }))
     }
   )
 

@@ -1,7 +1,16 @@
 import { assert, it } from "vitest"
 import { copyResult, fromUser, toUser } from "../../../../src/mirror/transforms/userRecord.ts"
 
-const RECORD = { topic: "t", partition: 0, offset: 0, timestamp: 1n, key: null, value: Buffer.from("v"), headers: [] }
+const RECORD = {
+  topic: "t",
+  sourceTopic: "s",
+  partition: 0,
+  offset: 0,
+  timestamp: 1n,
+  key: null,
+  value: Buffer.from("v"),
+  headers: []
+}
 
 it.each([Buffer.of(1), Uint8Array.of(1)])("a transform may reuse the buffer that it has returned (%#)", (bytes) => {
   const result = fromUser({ key: bytes, value: bytes, headers: [{ key: "h", value: bytes }] }, RECORD, toUser(RECORD))
