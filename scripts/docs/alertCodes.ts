@@ -1,12 +1,12 @@
 /** Generates the lists of finding codes that the alerts in deploy/prometheus/rules.yaml leave out. */
-import { CATALOG, FINDING_CODES } from "../../src/catalog/catalog.ts"
-import type { FindingDefinition } from "../../src/catalog/definition.ts"
+import { CATALOG, FINDING_CODES, type FindingCode } from "../../src/catalog/catalog.ts"
+import { raisesNoAlert } from "../../src/flow/status/problems.ts"
 
 /** By alert: whether it leaves a code out. */
-const LEFT_OUT: Readonly<Record<string, (definition: FindingDefinition) => boolean>> = {
-  OnceoverCannotFailOver: ({ leavesReady }) => leavesReady === true,
-  OnceoverFailoverRisk: ({ raisesNoAlert }) => raisesNoAlert === true,
-  OnceoverFinding: ({ isForFailover, raisesNoAlert }) => raisesNoAlert === true && !isForFailover
+const LEFT_OUT: Readonly<Record<string, (code: FindingCode) => boolean>> = {
+  OnceoverCannotFailOver: (code) => CATALOG[code].leavesReady === true,
+  OnceoverFailoverRisk: raisesNoAlert,
+  OnceoverFinding: (code) => raisesNoAlert(code) && !CATALOG[code].isForFailover
 }
 
 const MATCHER = /code!~"[^"]*"/
@@ -17,7 +17,7 @@ export const updateAlertCodes = (rules: string): string =>
     const alert = /^ *- alert: (\w+)/.exec(rule)?.[1] ?? ""
     const isLeftOut = LEFT_OUT[alert]
     if (isLeftOut === undefined) return rule
-    const codes = FINDING_CODES.filter((code) => isLeftOut(CATALOG[code]))
+    const codes = FINDING_CODES.filter(isLeftOut)
     if (MATCHER.test(rule)) return rule.replace(MATCHER, `code!~"${codes.join("|")}"`)
     if (codes.length === 0) return rule
     throw new Error(`the alert ${alert} must leave out ${codes.join(", ")}; add code!~"" to its selector`)

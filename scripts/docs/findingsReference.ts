@@ -1,6 +1,7 @@
 /** Generates docs/reference/findings.md from the catalog of finding codes. */
 import { ACCEPTED_SUBJECTS } from "../../src/config/acceptedFindings.ts"
 import { CATALOG, FINDING_CODES, type FindingCode } from "../../src/catalog/catalog.ts"
+import { REGISTRY_TOPIC } from "../../src/catalog/codes/topics.ts"
 
 const INTRODUCTION = `# Findings
 
@@ -46,7 +47,7 @@ const describeCode = (code: FindingCode): string => {
     : accept?.flag === true
     ? `. To go on despite it, pass \`--allow ${code}\``
     : ", and `--allow` cannot override it"
-  const subject = CATALOG[code].accept?.onlyName ?? ACCEPTED_SUBJECTS.get(code)?.toUpperCase()
+  const subject = code === "schemas-not-mirrored" ? REGISTRY_TOPIC : ACCEPTED_SUBJECTS.get(code)?.toUpperCase()
   const entry = subject === undefined
     ? ""
     : ` To [live with it](cli.md#accept-a-finding), add \`${code}:${subject}\` to \`failover.accept\`.`

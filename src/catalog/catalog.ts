@@ -56,12 +56,6 @@ export const isTopicStall = ({ code }: { readonly code: string }): boolean => {
   return stallsTopic && kind === "stall"
 }
 
-export const endsWithRefresh = ({ code }: { readonly code: FindingCode }): boolean =>
-  CATALOG[code].endsWithRefresh === true
-
-export const isRemeasured = ({ code }: { readonly code: string }): boolean =>
-  findDefinition(code)?.isRemeasured === true
-
 export const hidesTopic = (
   { code, subject }: { readonly code: string; readonly subject: { readonly kind: string } }
 ): boolean => findDefinition(code)?.hidesSubject === true && subject.kind === "topic"

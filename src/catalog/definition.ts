@@ -1,4 +1,7 @@
-/** What all findings of one code have in common. Other code reads these properties, and keeps no list of codes. */
+/**
+ * What all findings of one code have in common. Code that treats several codes alike reads a trait, and keeps no list of them.
+ * What applies to only one code is no trait, and belongs in the place that needs it.
+ */
 
 /**
  * The screens, JSON, the metrics and the manual all use these words, the most severe first. Whether a finding stops a command is its
@@ -49,10 +52,6 @@ export interface Acceptance<Code> {
    * records, or may, must say "missing-records": an entry would also hide every later loss.
    */
   readonly file: "topic" | "group" | "principal" | "missing-records" | false
-  /** The finding always has this NAME, whatever the flow selects. */
-  readonly onlyName?: string
-  /** Its NAME is a group that `groups.exclude` leaves out. Every other entry names a selected group. */
-  readonly isForExcluded?: true
   /** Other names for the same cause, whose entries in `failover.accept` also cover this code. */
   readonly synonyms?: ReadonlyArray<Code>
 }
@@ -101,34 +100,28 @@ interface Alarm {
 }
 
 /** How the status of a running flow shows a finding, and relates it to others (service/summary/causes.ts). */
-interface StatusTraits {
+interface StatusTraits<Code> {
   /** While it lasts, the flow or the finding's partition is "blocked", with the finding as the reason. */
   readonly blocks?: "flow" | "partition"
-  /** It is about a broker that cannot be used. Such findings make up an outage, which others may follow. */
-  readonly isOutage?: true
   /** It keeps records of its topic from the target. Such findings about one topic have one cause. */
   readonly stallsTopic?: true
   /** It shows that the mirror is denied its subject, which explains why that topic's partitions are blocked. */
   readonly showsDenial?: true
   /** While it lasts, groups are not known to be synced. */
   readonly stopsSync?: true
-  /** It causes the findings with these codes or links (symptoms.ts). Those must not have a higher `precedence`. */
-  readonly explains?: ReadonlyArray<string>
+  /** It causes the findings that have these codes, or that these tasks report. Those must not have a higher `precedence`. */
+  readonly explains?: ReadonlyArray<Code | "task groups" | "task settings">
   /** Its findings share a headline only if one task has reported them, or only if they have the same error. */
   readonly groupedBy?: "reporter" | "error"
   /** Of the findings of one cause, the one with the highest precedence gives the headline. Default: 0. */
   readonly precedence?: number
-  /** The log has each one in full, even among many, because an operator has asked for that list. */
-  readonly hasOwnLogLine?: true
 }
 
-interface FindingDetails<Code> extends FindingTraits, StatusTraits, Partial<Alarm> {
+interface FindingDetails<Code> extends FindingTraits, StatusTraits<Code>, Partial<Alarm> {
   /** A warning that most sites have for some topics. A short report gives each one line, without remedies. */
   readonly isStanding?: true
   /** A risk that leaves a running flow ready. Under `failover.strict` it still stops a command. */
   readonly leavesReady?: true
-  /** With `leavesReady`: the risk needs no attention before a failover, so neither an alert nor a headline names it. */
-  readonly raisesNoAlert?: true
   /** The service's failover check never reports it. */
   readonly isOnlyInCommands?: true
   /** Completes "If this was intended, and ...". The finding then offers its entry in `failover.accept` as its last remedy. */
@@ -145,28 +138,16 @@ interface FindingDetails<Code> extends FindingTraits, StatusTraits, Partial<Alar
   readonly resolvedBy?: "promote" | "reverse"
   /** Its advice comes too late once this command has succeeded, so the command then does not print it. */
   readonly isTooLateAfter?: "promote" | "reverse"
-  /** It names the topics that `reverse` has left for later, and its remedy reverses them. The command's verdict includes it. */
-  readonly namesRest?: true
   /** `reverse --stranded` decides about its records. */
   readonly needsStrandedChoice?: true
-  /** The mirror lacks an ACL. */
-  readonly lacksAcl?: true
-  /** A topic refresh may end it, so the flow refreshes sooner, and a run that ends when it has caught up waits for that. */
-  readonly endsWithRefresh?: true
   /** Despite `clearedBy`, it lasts if the target rejects its group's offsets, or if that group is ahead in a paused topic. */
   readonly lastsIf?: "rejected" | "paused"
   /** It says that group sync cannot move its group. A forced promotion that tries that itself reports its own result instead. */
   readonly isAboutGroupSync?: true
-  /** It waits for the flow's next sync. None follows a forced promotion, which therefore reports it under this code. */
-  readonly withoutSync?: Code
-  /** Each stage of `promote` measures it again, and only the latest result counts. */
-  readonly isRemeasured?: true
   /** Its count of records may include those that clients have written on the target. */
   readonly countsForeignRecords?: true
   /** Which of the subject's records the target lacks, besides the lag. The summary adds them to what is at risk. */
   readonly lacks?: "all" | "some" | "possibly"
-  /** What the commands print in place of "ready" while a flow has this finding. */
-  readonly readiness?: string
   /** Sentences that replace the messages of several findings, if those differ only in names and counts. */
   readonly summarize?: (facts: CauseFacts) => ReadonlyArray<string>
   /**

@@ -1,5 +1,4 @@
 /** `onceover check`, also with `--sample` and `--print-acls`. */
-import { CATALOG } from "../catalog/catalog.ts"
 import { formatWords } from "../flow/findings/commandText.ts"
 import { Effect } from "effect"
 import { describeMissingAcl } from "../sync/acls/missingAcls.ts"
@@ -109,7 +108,7 @@ const renderTopics = ({ topics }: Flow, detail: Detail): string => {
 const lacksAcls = ({ rights, runFindings }: Flow): boolean =>
   rights.length > 0 ||
   listStopping(runFindings).some(({ cause, code }) =>
-    CATALOG[code].lacksAcl === true ||
+    code === "acl-missing" ||
     (cause?.errorCode !== undefined && kafkaError(cause.errorCode).class === "authorization")
   )
 

@@ -1,5 +1,4 @@
 /** Renders a flow's readiness to fail over, for `check`, and how far its clients have moved. */
-import { findDefinition } from "../catalog/catalog.ts"
 import type { ClusterAliases } from "../flow/findings/grouping.ts"
 import type { FailoverStatus } from "../metrics/failoverStatus.ts"
 import { pluralize } from "../util/plural.ts"
@@ -18,7 +17,7 @@ export const describeMoved = ({ groups, topics }: Pick<FailoverStatus, "groups" 
 const describeReadiness = (findings: ReadonlyArray<ShownFinding>): string => {
   const [open, stopping] = [countBySeverity(findings), countStopping([{ findingDetails: findings }])]
   if (stopping !== "") return `NOT ready: ${stopping}`
-  const state = findings.flatMap(({ code }) => findDefinition(code)?.readiness ?? [])[0] ?? "ready"
+  const state = findings.some(({ code }) => code === "flow-not-started") ? "not ready before the flow has run" : "ready"
   return open === "" ? state : `${state}, with ${open}`
 }
 

@@ -5,7 +5,7 @@ import {
   type ReverseRequest,
   STRANDED_POLICIES
 } from "../commands/reverse/report.ts"
-import { findDefinition, CATALOG, ACCEPTABLE_CODES } from "../catalog/catalog.ts"
+import { CATALOG, ACCEPTABLE_CODES } from "../catalog/catalog.ts"
 import { partitionName } from "../kafka/wire/partitionName.ts"
 import { sum } from "../util/sum.ts"
 import { ALL_OPTION, ALLOW_OPTION, FLOW_OPTION, JSON_OPTION, TOPICS_OPTION } from "./arguments.ts"
@@ -58,7 +58,7 @@ const formatStranded = (
 
 /** The verdict of a reversal that has succeeded has this finding, with its remedy. */
 const isInVerdict = ({ dryRun, ok }: ReverseReport, { code }: ShownFinding): boolean =>
-  ok && !dryRun && findDefinition(code)?.namesRest === true
+  ok && !dryRun && code === "flow-partly-reversed"
 
 /** Once the stranded records are copied, it is too late for the question which of them to leave. */
 const listShown = ({ findingDetails, reversed }: ReversedFlow, report: ReverseReport): ReadonlyArray<ShownFinding> =>

@@ -16,7 +16,7 @@ import { listMaskParams } from "./maskTable.ts"
 import type { FlowKeys } from "./transformParams.ts"
 import { isMask, isRouter, isUserCode } from "./transforms.ts"
 import type { ClientSettingValues, ResolvedFlow, TransformSpec } from "./types.ts"
-import { findDefinition } from "../catalog/catalog.ts"
+import { REGISTRY_TOPIC } from "../catalog/codes/topics.ts"
 import { ACCEPTED_SUBJECTS, splitEntry, whyNotAcceptable } from "./acceptedFindings.ts"
 
 // Checks `sync.acls`, `acls.principal.mapping`, `standby.read.only` and `failover.accept` against the rest of the file.
@@ -95,11 +95,8 @@ const checkReadOnly = ({ at, flow }: FlowEntry, all: ReadonlyArray<FlowEntry>): 
 /** Why this flow never has the finding that a well-formed entry names, or null. */
 const whyNeverFound = ({ offsets, topics, topicsExclude }: ResolvedFlow, entry: string): string | null => {
   const [code, name] = splitEntry(entry)
-  const onlyName = findDefinition(code)?.accept?.onlyName
-  if (onlyName !== undefined) {
-    return name === onlyName
-      ? null
-      : `but that finding has one subject; write ${code}:${onlyName}`
+  if (code === "schemas-not-mirrored") {
+    return name === REGISTRY_TOPIC ? null : `but that finding has one subject; write ${code}:${REGISTRY_TOPIC}`
   }
   const kind = ACCEPTED_SUBJECTS.get(code)
   if (kind === "topic") {
@@ -109,10 +106,9 @@ const whyNeverFound = ({ offsets, topics, topicsExclude }: ResolvedFlow, entry: 
   if (kind !== "group") return null
   if (matches(name, offsets.groups) === false) return "but groups does not select that group; remove the entry"
   const isExcluded = matches(name, offsets.groupsExclude)
-  if (findDefinition(code)?.accept?.isForExcluded !== true) {
-    return isExcluded
-      ? "but groups.exclude leaves that group out; remove the entry"
-      : null
+  // Only this finding is about a group that the flow does not sync.
+  if (code !== "groups-left-behind") {
+    return isExcluded ? "but groups.exclude leaves that group out; remove the entry" : null
   }
   return isExcluded === false || offsets.isGroupsExcludeSet
     ? "but the default of groups.exclude does not leave that group behind; remove the entry"

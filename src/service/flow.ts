@@ -3,7 +3,7 @@
  * It ends when it is asked to stop, or fails; flowSupervisor.ts restarts it.
  */
 import { Clock, Deferred, Effect } from "effect"
-import { endsWithRefresh } from "../catalog/catalog.ts"
+import { isRefilling } from "../checks/guards/refill.ts"
 import { startOf } from "../config/flowStart.ts"
 import type { ResolvedConfig } from "../config/types.ts"
 import { TopicDeleted } from "../kafka/wire/errors.ts"
@@ -167,7 +167,7 @@ const refreshTopics = Effect.fnUntraced(function*(progress: ProgressTracker) {
       if (progress.mode === "share") yield* Effect.ignore(Effect.timeout(observeLag(progress), POSITION_TIMEOUT_MS))
       yield* updateSubscriptions
     }
-    const isWaiting = topics.blocked.length > 0 || isOverdue || guards.listProblems(() => true).some(endsWithRefresh)
+    const isWaiting = topics.blocked.length > 0 || isOverdue || guards.listProblems(() => true).some(isRefilling)
     const due = isWaiting ? Effect.sleep(Math.min(intervalMs, RETRY_MISSING_MS)) : rest(intervalMs)
     yield* Effect.raceAllFirst([due, needsRefresh.await, follower.until(({ turns }) => turns !== directions)])
   })

@@ -17,6 +17,7 @@ import { loadText } from "../kit/configFile.ts"
 import { projectRoot } from "../kit/paths.ts"
 import { SCENARIOS } from "./outages/scenarios.ts"
 import { readAdapterRule } from "./scalingTests.ts"
+import { raisesNoAlert } from "../../src/flow/status/problems.ts"
 
 const read = (path: string): string => readFileSync(join(projectRoot, "deploy", path), "utf8")
 
@@ -138,7 +139,7 @@ describe("the alerts and the dashboard", () => {
       const expr = rules.find(({ alert }) => alert === name)?.expr ?? ""
       return [...expr.matchAll(/code![~=]"(.*?)"/g)].flatMap(([, codes = ""]) => codes.split("|"))
     }
-    const silent = FINDING_CODES.filter((code) => CATALOG[code].raisesNoAlert)
+    const silent = FINDING_CODES.filter(raisesNoAlert)
     assert.sameMembers(listLeftOut("OnceoverFailoverRisk"), silent)
     assert.sameMembers(listLeftOut("OnceoverFinding"), silent.filter((code) => !CATALOG[code].isForFailover))
     assert.sameMembers(listLeftOut("OnceoverCannotFailOver"), FINDING_CODES.filter((code) => CATALOG[code].leavesReady))

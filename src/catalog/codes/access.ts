@@ -61,7 +61,6 @@ export const ACCESS_FINDINGS = {
   "acl-copy-pending": {
     ...APPLICATION,
     severity: "note",
-    withoutSync: "acl-copy-missing",
     about:
       "The primary has new ACLs, which the next ACL sync or a planned `promote` copies. If the sync cannot copy them, the flow reports `sync-stalled`. `promote --force` cannot copy them, and reports them as `acl-copy-missing`."
   },
@@ -79,7 +78,6 @@ export const ACCESS_FINDINGS = {
     severity: "risk",
     accept: { flag: true, file: false },
     leavesReady: true,
-    raisesNoAlert: true,
     headline: ({ target }) => `the ACLs on "${target}" may not cover every client`,
     about:
       "Clients may need no ACL for a topic on the primary, so onceover cannot determine who they are. Some application may write to its copy on the standby. Make sure that the grants cover every application. While no application may write to a copy, or read as one of the groups that move, the finding is `not-checked`. An ALLOW on every topic counts only if it is for every principal, because otherwise it is usually an administrator's."

@@ -24,7 +24,6 @@ export const CHECK_FINDINGS = {
   "acl-missing": {
     ...RUN,
     severity: "problem",
-    lacksAcl: true,
     about:
       "onceover's principal lacks an ACL without which the flow cannot run. `check --print-acls` prints every grant."
   },

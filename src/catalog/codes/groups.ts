@@ -16,7 +16,7 @@ export const GROUP_FINDINGS = {
   "groups-left-behind": {
     ...APPLICATION,
     severity: "problem",
-    accept: { flag: true, file: "group", isForExcluded: true },
+    accept: { flag: true, file: "group" },
     headline: ({ groups }) => `a failover leaves ${groups} behind`,
     remedy: "Set groups.exclude to the groups that are not to move",
     acceptableIf: "the group is not to move",
@@ -211,7 +211,6 @@ export const GROUP_FINDINGS = {
   "group-rereads": {
     ...APPLICATION,
     severity: "risk",
-    isRemeasured: true,
     accept: { flag: true, file: "group" },
     clearedBy: "translating",
     mayCauseRereads: true,

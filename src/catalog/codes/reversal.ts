@@ -88,7 +88,6 @@ export const REVERSAL_FINDINGS = {
   "flow-partly-reversed": {
     ...STATE,
     severity: "note",
-    namesRest: true,
     about:
       "You have reversed only some of the flow's topics. If a topic is now created on the new primary, onceover does not mirror it. Once all topics are promoted, run `reverse` without `--topic`."
   },

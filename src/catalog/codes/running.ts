@@ -103,7 +103,6 @@ export const RUNNING_FINDINGS = {
   "broker-unusable": {
     ...RUNNING,
     severity: "problem",
-    isOutage: true,
     about:
       "Brokers of a cluster cannot be used. They are unreachable or silent, or reject the login. Check them, the network and the credentials. The flow continues by itself. While the other brokers do all the work, it is only a risk."
   },
@@ -142,7 +141,6 @@ export const RUNNING_FINDINGS = {
   "acl-dry-run": {
     ...RUNNING,
     severity: "note",
-    hasOwnLogLine: true,
     about: "The ACL sync is in a dry run, and would make this change."
   },
   "broker-limit": {

@@ -93,7 +93,6 @@ export const TOPIC_FINDINGS = {
   "copy-refilling": {
     ...STATE,
     severity: "problem",
-    endsWithRefresh: true,
     accept: { flag: false, file: "missing-records" },
     headline: ({ target, topics }) => `the new copy of ${topics} on "${target}" is still incomplete`,
     remedy: "Keep the flow running, which refills the copy",
@@ -252,7 +251,7 @@ export const TOPIC_FINDINGS = {
   "schemas-not-mirrored": {
     ...APPLICATION,
     severity: "risk",
-    accept: { flag: true, file: "topic", onlyName: REGISTRY_TOPIC },
+    accept: { flag: true, file: "topic" },
     headline: ({ source }) => `the schemas of "${source}" are not mirrored`,
     remedy: "Set schema.registry.url for both clusters, and choose a schemas.mode",
     about:

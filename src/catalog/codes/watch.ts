@@ -17,7 +17,6 @@ export const WATCH_FINDINGS = {
   "flow-not-started": {
     ...STATE,
     severity: "note",
-    readiness: "not ready before the flow has run",
     about:
       "The flow has no control records on the target, so `promote` would refuse it. That is normal before its first run. If the flow has run, check its name."
   },

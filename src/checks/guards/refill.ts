@@ -144,6 +144,9 @@ export const orderRefills = Effect.fnUntraced(function*(
   )
 })
 
+/** A topic refresh may end this finding. So the flow refreshes sooner, and a run that ends when it has caught up waits for that. */
+export const isRefilling = ({ code }: Finding): boolean => code === "copy-refilling"
+
 export const reportOrdered = ({ source, target }: MirroredTopic): Finding =>
   makeFinding(
     "copy-refilling",

@@ -7,7 +7,7 @@ import { Schema } from "effect"
 import { defineKind, untilDeleted } from "../../flow/control/recordKind.ts"
 import type { FailoverSnapshot, TopicSnapshot } from "../../checks/failover/snapshot.ts"
 import { isPromoted } from "../../checks/failover/topicInventory.ts"
-import { isRemeasured, FINDING_CODES } from "../../catalog/catalog.ts"
+import { FINDING_CODES } from "../../catalog/catalog.ts"
 import { type Finding, makeFinding } from "../../flow/findings/finding.ts"
 import { listTopicsOf } from "../../checks/failover/groupInventory.ts"
 import { knownOr } from "../../flow/findings/observed.ts"
@@ -61,6 +61,9 @@ export const makeFindingsRecords = (
     ...toRecords(String(version), findings)
   ]
 }
+
+/** Each stage of `promote` counts a group's rereads again, and only the latest count applies. */
+export const isRemeasured = ({ code }: StoredFinding): boolean => code === "group-rereads"
 
 /** Returns the records that bring the remeasured findings up to date, for the promotion that has followed this snapshot. */
 export const replaceStoredFindings = (

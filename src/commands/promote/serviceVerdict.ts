@@ -39,10 +39,8 @@ const noteSymptom = (finding: Finding): Finding =>
   finding.cause?.followsOutage === true ? { ...finding, severity: "note" } : finding
 
 /** No later sync will copy the ACLs that were waiting for one. */
-const warnOfPending = (finding: VerdictFinding): VerdictFinding => ({
-  ...finding,
-  code: findDefinition(finding.code)?.withoutSync ?? finding.code
-})
+const warnOfPending = (finding: VerdictFinding): VerdictFinding =>
+  finding.code === "acl-copy-pending" ? { ...finding, code: "acl-copy-missing" } : finding
 
 const listKnown = ({ flow, scope }: TopicSnapshot, verdict: ReadinessVerdict) => {
   const topicsOf = new Map(verdict.locations.groups.map(({ group, topics }) => [group, topics]))

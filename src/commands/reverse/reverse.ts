@@ -110,7 +110,7 @@ const CHANGES: ReadonlyArray<ReversalPhase> = [
 
 /** If these topics have stranded records, the others are likely to have some too, and `reverse` refuses without a choice. */
 const adviseCopyingRest = ({ stranded }: ReverseRequest, finding: Finding): Finding =>
-  stranded === null || CATALOG[finding.code].namesRest !== true ? finding : {
+  stranded === null || finding.code !== "flow-partly-reversed" ? finding : {
     ...finding,
     remedies: finding.remedies.map(({ command = [], text }) => ({
       text: `${text}, and copy any other stranded records`,

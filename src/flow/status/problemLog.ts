@@ -6,6 +6,7 @@ import { formatSpan, listFirst } from "../../util/text.ts"
 import { findDefinition } from "../../catalog/catalog.ts"
 import { describeForLog, type Finding, nameSubject } from "../findings/finding.ts"
 import type { ProblemOwner } from "./problems.ts"
+import { groupBy } from "../../util/groupBy.ts"
 
 /** A finding in this process's store. */
 export interface DatedFinding extends Finding {
@@ -49,14 +50,10 @@ interface LoggedCause {
   subjects: ReadonlyArray<string>
 }
 
-/** Returns the causes of each line. */
+/** Returns the causes of each line. The changes of an ACL dry run never share one, because the operator has asked for that list. */
 const shareLines = (causes: ReadonlyArray<LoggedCause>): ReadonlyArray<ReadonlyArray<LoggedCause>> =>
-  [
-    ...Map.groupBy(causes, ({ first }) => findDefinition(first.code)?.hasOwnLogLine ? first : identifyKind(first))
-      .values()
-  ].flatMap((
-    ofKind
-  ) => ofKind.length > MAX_LINES ? [ofKind] : ofKind.map((cause) => [cause]))
+  groupBy(causes, ({ first }) => first.code === "acl-dry-run" ? first : identifyKind(first))
+    .flatMap((ofKind) => ofKind.length > MAX_LINES ? [ofKind] : ofKind.map((cause) => [cause]))
 
 const describeStart = (first: DatedFinding, problems: ReadonlyArray<Finding>): string => {
   const names = listSubjects(problems)

@@ -41,14 +41,15 @@ export const NOT_LOGGED = (): null => null
 
 export const isNote = ({ severity }: Pick<Finding, "severity">): boolean => severity === "note"
 
+/** This risk needs no attention before a failover, so neither an alert nor a headline names it. */
+export const raisesNoAlert = (code: string): boolean => code === "clients-unknown"
+
 /**
  * Whether an operator should act. The headline and monitoring both use this. A warning about what the file or a team
  * has chosen never ends, and neither would its alert.
  */
-export const needsAttention = (finding: Pick<OpenFinding, "code" | "severity">): boolean => {
-  const { raisesNoAlert = false, severity } = findDefinition(finding.code) ?? {}
-  return !isNote(finding) && finding.severity !== "warning" && severity !== "warning" && !raisesNoAlert
-}
+export const needsAttention = ({ code, severity }: Pick<OpenFinding, "code" | "severity">): boolean =>
+  severity !== "note" && severity !== "warning" && findDefinition(code)?.severity !== "warning" && !raisesNoAlert(code)
 
 /** The findings that block the whole flow, or those that each block a partition. */
 export const selectBlocking = <F extends OpenFinding>(findings: ReadonlyArray<F>, what: "flow" | "partition") =>

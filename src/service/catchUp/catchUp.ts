@@ -7,7 +7,7 @@
 import { Deferred, Effect, Schedule } from "effect"
 import type { WireError } from "../../kafka/wire/errors.ts"
 import { nowMs } from "../../kafka/wire/retry.ts"
-import { endsWithRefresh } from "../../catalog/catalog.ts"
+import { isRefilling } from "../../checks/guards/refill.ts"
 import type { FlowGuards } from "../../checks/guards/runner.ts"
 import { unknownTopics } from "../../checks/guards/unknownTopics.ts"
 import type { ProgressTracker } from "../../progress/lag/lag.ts"
@@ -47,7 +47,7 @@ const listGuardProblems = (guards: FlowGuards): ReadonlyArray<string> =>
 const refreshUntilRefillsAreOrdered = ({ guards, topics }: GuardedTopics): Effect.Effect<void> =>
   Effect.repeat(topics.refresh, {
     schedule: Schedule.spaced(REFILL_POLL_MS),
-    while: () => guards.listProblems(() => true).some(endsWithRefresh)
+    while: () => guards.listProblems(() => true).some(isRefilling)
   }).pipe(Effect.timeout(LAST_REFRESH_MS), Effect.ignore)
 
 export class CatchUp {

@@ -120,7 +120,7 @@ const listOpen = (facts: SummaryFacts): ReadonlyArray<OpenFinding> => {
   const noted = new Set(facts.flow.failover?.findings.filter(isNote).map(identify))
   return applyState(facts)
     .filter((one) => !isNote(one) && !(one.owner.isTask === true && noted.has(identify(one))))
-    .filter((one) => findDefinition(one.code)?.isOutage !== true && !isFrom(REPLACED_CLUSTER, one))
+    .filter((one) => one.code !== "broker-unusable" && !isFrom(REPLACED_CLUSTER, one))
     .sort(compareOrder)
 }
 

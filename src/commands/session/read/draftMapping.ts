@@ -1,6 +1,5 @@
 /** Selects a draft's topics. `init` precedes the grants, so the mirror may not be allowed to read the flow's control topic yet. */
 import { Effect } from "effect"
-import { CATALOG } from "../../../catalog/catalog.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../../../config/types.ts"
 import type { FlowClusters } from "../../../flow/connect.ts"
 import { ControlTopicUnreadable } from "../../../flow/control/controlAccess.ts"
@@ -18,7 +17,7 @@ const NEW_FLOW_LOG: ControlLog = {
 }
 
 const isDenial = (error: unknown): boolean =>
-  error instanceof ControlTopicUnreadable && CATALOG[error.advice.code].lacksAcl === true
+  error instanceof ControlTopicUnreadable && error.advice.code === "acl-missing"
 
 /** If `isDenied`, the draft is that of a new flow. Its file cannot run, and `check` fails, until the grant shows the flow's state. */
 export const readDraftMapping = (config: ResolvedConfig, flow: ResolvedFlow, clusters: FlowClusters) =>

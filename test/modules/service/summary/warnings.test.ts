@@ -11,6 +11,7 @@ import { makeFlowState } from "../../flow/status/flowStates.ts"
 import { NOW_MS, status } from "../../../kit/statusDocuments.ts"
 import { addFindings, addProblems, makeFlowFinding, makeGroupAhead, own, WELL } from "./outages.ts"
 import { makeBlockage, makeStateReason } from "../../../kit/flowFindings.ts"
+import { raisesNoAlert } from "../../../../src/flow/status/problems.ts"
 
 const warnOf = (topic: string, records: number, code = "copy-starts-earlier") => ({
   ...makeFlowFinding(code, `${topic} differs by ${records}`),
@@ -25,7 +26,7 @@ const toDocument = (facts: SummaryFacts) => status({ ...facts.flow, summary: sum
 const render = (facts: SummaryFacts) => renderStatus(toDocument(facts), "brief")
 
 describe("a warning", () => {
-  it.each(FINDING_CODES.filter((code) => CATALOG[code].severity === "warning" || CATALOG[code].raisesNoAlert))(
+  it.each(FINDING_CODES.filter((code) => CATALOG[code].severity === "warning" || raisesNoAlert(code)))(
     "of %s makes no headline",
     (code) => {
       const { severity } = CATALOG[code]
