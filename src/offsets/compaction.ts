@@ -16,6 +16,7 @@ import type { BlockWriter } from "./historyTopic.ts"
 import { getMapBudget, type MapBudget } from "./merging.ts"
 import type { OffsetMap } from "./offsetMap.ts"
 import type { OffsetsTopic } from "./offsetsTopic.ts"
+import { type Finding, makeTaskFailure } from "../flow/findings/finding.ts"
 
 /** Compaction starts after this many new bytes, or twice the size of the last snapshot if that is more. */
 const COMPACT_AFTER_BYTES = 4 * 1024 * 1024
@@ -31,6 +32,8 @@ interface LogStarts {
 }
 
 export interface CompactionOptions {
+  /** The flow's name. */
+  readonly flow: string
   readonly source: Pick<Cluster, "topicById">
   readonly topics: () => ReadonlyArray<MirroredTopic>
   readonly topic: Pick<OffsetsTopic, "map" | "size" | "compact">
@@ -77,19 +80,16 @@ const limitPostponements = (write: BlockWriter["write"]): BlockWriter["write"] =
 const describeRejection = (reason: string): string =>
   `a group that lags far behind would read up to a quarter of its lag again, because the offset map's history cannot be stored: ${reason}. If an ACL is missing, "onceover check FILE --print-acls" prints the command that grants it`
 
-/**
- * Returns an effect that compacts the offset map if it has grown enough, and yields the problems of the last
- * compaction.
- */
-export const makeCompaction = (options: CompactionOptions): Effect.Effect<ReadonlyArray<string>, WireError> => {
-  const { budget = getMapBudget(), history, topic, topics } = options
+/** Returns an effect that compacts the offset map if it has grown enough, and yields the problems of the last compaction. */
+export const makeCompaction = (options: CompactionOptions): Effect.Effect<ReadonlyArray<Finding>, WireError> => {
+  const { budget = getMapBudget(), flow, history, topic, topics } = options
   const write = limitPostponements(history.write)
   /**
    * Topic ids that the source did not know at the previous compaction. A topic is removed only if it is unknown twice:
    * a broker that has just started may not know it yet.
    */
   let unknownBefore: ReadonlySet<string> = new Set()
-  let problems: ReadonlyArray<string> = []
+  let problems: ReadonlyArray<Finding> = []
   return Effect.gen(function*() {
     const { snapshotBytes, newBytes } = topic.size()
     if (newBytes < Math.max(COMPACT_AFTER_BYTES, 2 * snapshotBytes)) return problems
@@ -98,14 +98,14 @@ export const makeCompaction = (options: CompactionOptions): Effect.Effect<Readon
     const gone = unknownNow.intersection(unknownBefore)
     unknownBefore = unknownNow
     const linked = findLinkedOffsets(topic.map)
-    const found: Array<string> = []
+    const found: Array<Finding> = []
     const prune = Effect.fnUntraced(function*(map: OffsetMap, asOf: number) {
       map.removeTopics(gone)
       pruneDeleted(map, topics(), starts)
       const rejection = yield* archiveOldRuns(map, { budget, asOf, write, positionsOf: options.indexPositions() })
-      if (rejection !== null) found.push(describeRejection(rejection))
+      if (rejection !== null) found.push(makeTaskFailure(flow, describeRejection(rejection)))
     })
-    const report = (what: string) => ({ message }: WireError) => Effect.sync(() => found.push(`${what}: ${message}`))
+    const report = (what: string) => ({ message }: WireError) => Effect.sync(() => found.push(makeTaskFailure(flow, `${what}: ${message}`)))
     yield* Effect.catch(topic.compact(prune), report("the offset-map topic cannot be compacted and keeps growing"))
     const unneededBelow = Math.min(linked.end, findLinkedOffsets(topic.map, starts.target).first)
     if (unneededBelow > linked.first) {

@@ -11,7 +11,7 @@ import { syncDeadLetterRetention } from "../sync/configs/deadLetterRetention.ts"
 import { makeDeleteSync } from "../sync/configs/deletions.ts"
 import { readConfigHistories } from "../sync/configs/configHistory.ts"
 import { syncTopicConfigs } from "../sync/configs/configSync.ts"
-import { type ControlTask, makeTaskReport } from "../flow/control/tasks.ts"
+import { type ControlTask, mergeReports } from "../flow/control/tasks.ts"
 import type { PeriodicCheck } from "../flow/status/periodicCheck.ts"
 import type { ConnectedFlow } from "../topics/connectedFlow.ts"
 import { omitHeartbeats } from "../topics/deadLetterTopic.ts"
@@ -23,7 +23,7 @@ import type { Log } from "../util/log.ts"
 import type { SelectIntact } from "../integrity/differences/onlyCopies.ts"
 import { LAST_REFRESH, makePermission } from "../topics/permission.ts"
 import { ACL_APIS, CONFIG_APIS, forgetAfterSync } from "../flow/control/unansweredRequests.ts"
-import { aboutFlow, makeFindings } from "../flow/findings/finding.ts"
+import { makeTaskFailure, makeTaskNote } from "../flow/findings/finding.ts"
 
 export interface ControlParts extends ConnectedFlow {
   readonly follower: Pick<CommandFollower, "commands" | "withCommands">
@@ -46,13 +46,14 @@ const syncManaged = Effect.fnUntraced(
   function*(parts: ControlParts, what: string, sync: (own: ManagedTargets) => ControlTask["pass"]) {
     const own = yield* findManagedTargets(parts, parts.topics.list)
     const report = yield* sync(own)
-    const unmanaged = makeFindings("task-note", aboutFlow(parts.flow.name), own.describeUnmanaged(what))
-    return { ...report, notes: [...report.notes, ...unmanaged] }
+    const unmanaged = own.describeUnmanaged(what).map((message) => makeTaskNote(parts.flow.name, message))
+    return { ...report, findings: [...report.findings, ...unmanaged] }
   }
 )
 
 const makeConfigTask = (parts: ControlParts): ControlTask => {
   const { clusters, controlLog, flow, follower, log, selectIntact, topics } = parts
+  const onChange = (message: string): void => log("info", message)
   const sync = Effect.fnUntraced(function*(own: ManagedTargets) {
     const may = makePermission(controlLog.cached(), follower.commands)
     const owned = [...own.topics, ...own.routed]
@@ -65,7 +66,7 @@ const makeConfigTask = (parts: ControlParts): ControlTask => {
     const merged = yield* findMergedTargets(flow.name, clusters.target, controlLog.cached(), { managed, others })
     yield* controlLog.write(merged.records)
     const synced = [...managed, ...others.filter(({ target }) => merged.roles.has(target))]
-    const common = { ...clusters, rules: topics.rules, onChange: (message: string) => log("info", message) }
+    const common = { ...clusters, flow: flow.name, rules: topics.rules, onChange }
     const report = yield* syncTopicConfigs({
       ...common,
       topics: () => synced,
@@ -82,9 +83,7 @@ const makeConfigTask = (parts: ControlParts): ControlTask => {
       controlLog.cached(),
       flow.deadLetter?.topic
     )
-    const problems = [...report.problems, ...deadLetters.problems]
-    const general = makeTaskReport(flow.name, report.changed + deadLetters.changed, problems, merged.notes)
-    return { ...general, problems: [...general.problems, ...report.held] }
+    return mergeReports(report, deadLetters, { changed: 0, findings: merged.notes })
   })
   return {
     name: CONFIGS_TASK,
@@ -101,12 +100,7 @@ const makeAclTask = (parts: ControlParts): ControlTask => {
     Effect.catchIf(
       syncAcls({ config, flow, clusters, controlLog, ...own, withCommands, onChange }),
       (error) => error._tag === "BrokerError" && isDenied(error) && !copiesAll(flow),
-      ({ message }) => Effect.succeed({ changed: 0, problems: [message], notes: [] })
-    ).pipe(
-      Effect.map((report) => ({
-        ...report,
-        problems: makeFindings("task-failed", aboutFlow(flow.name), report.problems)
-      }))
+      ({ message }) => Effect.succeed({ changed: 0, findings: [makeTaskFailure(flow.name, message)] })
     )
   const pass = forgetAfterSync(controlLog, ACL_APIS, syncManaged(parts, "ACLs", sync))
   return { name: ACLS_TASK, intervalMs: flow.control.syncAclsIntervalMs, pass }

@@ -16,14 +16,13 @@ import type { TranslatedFlow } from "./flowTranslator.ts"
 import { type GroupSyncOptions, syncGroups } from "../sync/groups/groupSync.ts"
 import { LAST_REFRESH, makePermission } from "../topics/permission.ts"
 import type { CommandFollower } from "../flow/commands/follower.ts"
-import type { ControlTask } from "../flow/control/tasks.ts"
+import { type ControlTask, mergeReports, NOTHING_TO_REPORT } from "../flow/control/tasks.ts"
 import { yieldAfterSlice } from "../util/timeSlices.ts"
 import { watchMirrors } from "../sync/groups/internalGroups.ts"
 import { nowMs } from "../kafka/wire/retry.ts"
 import { listStoredGroups, readStoredGroups } from "../flow/state/groups.ts"
 import { listReachableGroups } from "../kafka/admin/groups.ts"
 import { makeHandOverReader } from "../sync/groups/handOvers.ts"
-import { aboutFlow, makeFindings } from "../flow/findings/finding.ts"
 
 export interface GroupTaskOptions
   extends TranslatedFlow, Pick<GroupSyncOptions, "findIntact" | "synced" | "translator">
@@ -46,7 +45,7 @@ export const makeGroupTask = (options: GroupTaskOptions): GroupTask => {
   const { clusters, flow, follower, onGroups, topics } = options
   const groups = watchSourceGroups(options)
   const sync = toSyncOptions(options, groups.matches)
-  const renew = makeOffsetRenewal(clusters.target, follower.withCommands)
+  const renew = makeOffsetRenewal(flow.name, clusters.target, follower.withCommands)
   /** Source topics by target topic, including the target topics that transforms chose. */
   const syncedTopics = new Map<string, string>()
 
@@ -73,17 +72,13 @@ export const makeGroupTask = (options: GroupTaskOptions): GroupTask => {
     if (sync.topics().length === 0) {
       onGroups([])
       yield* options.synced.withheld.flush()
-      return { changed: 0, problems: [], notes: [] }
+      return NOTHING_TO_REPORT
     }
     const result = yield* Effect.result(syncOnce)
     // The source may have died, and a forced failover then needs the last translations.
     if (Result.isFailure(result)) yield* options.synced.withheld.flush()
     const unrenewed = flow.offsets.syncGroups ? yield* renew(readRenewalScope) : []
-    const report = yield* Effect.fromResult(result)
-    return {
-      ...report,
-      problems: [...report.problems, ...makeFindings("task-failed", aboutFlow(flow.name), unrenewed)]
-    }
+    return mergeReports(yield* Effect.fromResult(result), { changed: 0, findings: unrenewed })
   }).pipe(skipAvoidedBrokers)
 
   // It shares the translator with group sync, which would wait whenever it waits for a broker.

@@ -26,7 +26,7 @@ import { readGenerations } from "../offsets/generations.ts"
 import { listReachableStartOffsets, toPartitionCounts, toTopicLogs } from "../kafka/admin/listOffsets.ts"
 import { readGroupProgress } from "../kafka/admin/groupProgress.ts"
 import { findUnwritableTopics } from "../kafka/admin/authorizedOperations.ts"
-import { type ControlTask, makeTaskReport } from "../flow/control/tasks.ts"
+import type { ControlTask } from "../flow/control/tasks.ts"
 import type { Log } from "../util/log.ts"
 import type { MapRecordBuilder } from "../mirror/laneTransaction.ts"
 import { type FindLastBatch, makeMapRecordBuilder } from "../offsets/laneRecords.ts"
@@ -224,6 +224,7 @@ const makeCompactionTask = (
     }
   })
   const compact = makeCompaction({
+    flow: flow.name,
     source,
     topics,
     topic,
@@ -239,7 +240,7 @@ const makeCompactionTask = (
     const problems = yield* compact
     // After a failed compaction, the topic may have entries that the map in memory has dropped.
     if (isComplete && problems.length === 0) yield* expireRecords(topic.map)
-    return makeTaskReport(flow.name, 0, problems)
+    return { changed: 0, findings: problems }
   })
   return { name: "offset-map", intervalMs: COMPACTION_CHECK_MS, pass }
 }

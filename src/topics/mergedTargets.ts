@@ -20,6 +20,7 @@ import type { TargetRef } from "../flow/state/topicRecords.ts"
 import { readIdentities } from "../flow/state/identities.ts"
 import { readHistory } from "../flow/state/topicHistory.ts"
 import { listTopics } from "../util/plural.ts"
+import { type Finding, makeTaskNote } from "../flow/findings/finding.ts"
 
 /**
  * - managed: the flow also syncs the topic's other configs.
@@ -34,7 +35,7 @@ export interface MergedTargets {
   /** Another flow's records outlast its control topic, so the sync stores what it has found. */
   readonly records: ReadonlyArray<ControlRecord>
   /** Names the topics whose role is unknown. */
-  readonly notes: ReadonlyArray<string>
+  readonly notes: ReadonlyArray<Finding>
 }
 
 export interface MergeCandidates {
@@ -116,14 +117,13 @@ export const findMergedTargets = Effect.fnUntraced(function*(
     managed.filter((route) => !roles.has(route.target)),
     (route) => findUnreadWriter(route, otherFlows.unread)
   )
-  const notes: Array<string> = []
+  const notes: Array<Finding> = []
   for (const [unread, routes] of doubtful) {
     if (unread === undefined) continue
     const names = [...new Set(routes.map((route) => route.target))]
     for (const name of names) roles.set(name, "unknown")
-    notes.push(
-      `the retention of ${listTopics(names)} is not lowered, because another flow may write there: ${unread.reason}`
-    )
+    const why = `another flow may write there: ${unread.reason}`
+    notes.push(makeTaskNote(flow, `the retention of ${listTopics(names)} is not lowered, because ${why}`))
   }
   return { roles, records: found, notes }
 })

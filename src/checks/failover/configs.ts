@@ -134,7 +134,7 @@ export const applyPendingConfigs = Effect.fnUntraced(function*(
   const small = listTooSmall(context, topics)
   if (small.length > 0) yield* ensureTopics(clusters.targetAdmin, small, context.flow.replicationFactor)
   const sync = { ...options, topics: () => topics.filter(({ isPaused, isSynced }) => isSynced && !isPaused) }
-  yield* Effect.repeat(syncTopicConfigs({ ...sync, ...actions, withCommands: null }), {
+  yield* Effect.repeat(syncTopicConfigs({ ...sync, ...actions, flow: context.flow.name, withCommands: null }), {
     while: ({ changed }) => changed > 0,
     schedule: PROPAGATION
   })

@@ -12,15 +12,14 @@ import { failAfter, type TimedOut } from "../../util/timeout.ts"
 import type { Unavailable } from "../errors.ts"
 import { runCheck, toFailure } from "../status/periodicCheck.ts"
 import type { ProblemOwner } from "../status/problems.ts"
-import { aboutFlow, type Finding, makeFinding, makeFindings } from "../findings/finding.ts"
+import { type Finding, makeTaskFailure } from "../findings/finding.ts"
+import { sumBy } from "../../util/sum.ts"
 
 export interface TaskReport {
   /** Changes made on the target. */
   readonly changed: number
-  readonly problems: ReadonlyArray<Finding>
-  /** Findings that need no action. */
-  readonly notes: ReadonlyArray<Finding>
-  /** The pass could not list all of its work, so it does not count as a success. */
+  readonly findings: ReadonlyArray<Finding>
+  /** The pass could not list all of its work, so it does not count as a success. Its first finding says why. */
   readonly isPartial?: boolean
 }
 
@@ -40,23 +39,20 @@ export interface TaskPorts {
   readonly onPass: (task: string, changed: number) => void
 }
 
-/** The report of a pass whose problems and notes have no more exact code than the general ones. */
-export const makeTaskReport = (
-  flow: string,
-  changed: number,
-  problems: ReadonlyArray<string> = [],
-  notes: ReadonlyArray<string> = []
-): TaskReport => ({
-  changed,
-  problems: makeFindings("task-failed", aboutFlow(flow), problems),
-  notes: makeFindings("task-note", aboutFlow(flow), notes)
+export const NOTHING_TO_REPORT: TaskReport = { changed: 0, findings: [] }
+
+/** The report of a pass that has several parts. */
+export const mergeReports = (...reports: ReadonlyArray<TaskReport>): TaskReport => ({
+  changed: sumBy(reports, ({ changed }) => changed),
+  findings: reports.flatMap(({ findings }) => findings),
+  isPartial: reports.some(({ isPartial }) => isPartial)
 })
 
 export const toTaskOwner = (name: string): ProblemOwner => ({ name, isTask: true, isAlwaysListed: true })
 
 /** Turns a failed pass into a report with that problem. */
 export const reportFailure = (flow: string, pass: ControlTask["pass"]): Effect.Effect<TaskReport> =>
-  Effect.catch(pass, (error) => Effect.succeed({ changed: 0, problems: [toFailure(flow, error)], notes: [] }))
+  Effect.catch(pass, (error) => Effect.succeed({ changed: 0, findings: [toFailure(flow, error)] }))
 
 /** The minimum pause between passes, since many topics may change in quick succession. */
 const MIN_PAUSE_MS = 500
@@ -78,9 +74,7 @@ const runPass = Effect.fnUntraced(function*(flow: string, task: ControlTask, age
     failAfter(timeoutMs, `a pass of the task "${task.name}" did not end within ${timeoutMs / 1000} s`),
     Effect.tapError((error) => Effect.sync(() => void (age.failure = toFailure(flow, error))))
   )
-  age.failure = report.isPartial === true
-    ? report.problems[0] ?? makeFinding("task-failed", aboutFlow(flow), "the pass was incomplete")
-    : null
+  age.failure = report.isPartial ? report.findings[0] ?? makeTaskFailure(flow, "the pass was incomplete") : null
   if (age.failure === null) age.succeededAtMs = age.passStartedAtMs
   return report
 })
@@ -93,7 +87,7 @@ const runTask = Effect.fnUntraced(function*(task: ControlTask, { changed, onPass
     Effect.tapError(() => Effect.sync(() => onPass(task.name, 0))),
     Effect.map((report) => {
       onPass(task.name, report.changed)
-      return [...report.problems, ...report.notes]
+      return report.findings
     })
   )
   return yield* runCheck(state, {

@@ -77,6 +77,14 @@ export const aboutTopic = (name: string): FindingSubject => ({ kind: "topic", na
 export const aboutGroup = (name: string): FindingSubject => ({ kind: "group", name })
 export const aboutPrincipal = (name: string): FindingSubject => ({ kind: "principal", name })
 
+/** Work that a background task of the flow has left undone, where no more exact code applies. */
+export const makeTaskFailure = (flow: string, message: string): Finding =>
+  makeFinding("task-failed", aboutFlow(flow), message)
+
+/** Something that a background task of the flow reports, and that needs no action. */
+export const makeTaskNote = (flow: string, message: string): Finding =>
+  makeFinding("task-note", aboutFlow(flow), message)
+
 /** "orders-0" for a partition. Null for the whole flow. */
 export const nameSubject = ({ partition, subject }: Pick<Finding, "partition" | "subject">): string | null => {
   if (subject.kind === "flow") return null

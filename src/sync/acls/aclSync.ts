@@ -22,7 +22,7 @@ import { listBlocks, planBlocks } from "./writeBlocks.ts"
 import type { WithCommands } from "../../flow/commands/follower.ts"
 import type { ControlRecords } from "../../flow/control/recordKind.ts"
 import { toClusterAddress } from "../../flow/findings/adminCommand.ts"
-import { aboutFlow, describeFinding, type Finding, makeFinding, makeFindings } from "../../flow/findings/finding.ts"
+import { aboutFlow, describeFinding, type Finding, makeFinding, makeFindings, makeTaskFailure, makeTaskNote } from "../../flow/findings/finding.ts"
 import { listUnanswered, mayArrive } from "../../flow/control/unansweredRequests.ts"
 
 export interface AclSyncOptions extends AclContext {
@@ -50,7 +50,7 @@ const listNotes = (context: AclContext, plan: AclPlan): ReadonlyArray<Finding> =
     ...copies.notes,
     ...unblocked
   ]
-  return [...makeFindings("task-note", aboutFlow(context.flow.name), messages), ...adviseOnKept(context, plan)]
+  return [...messages.map((message) => makeTaskNote(context.flow.name, message)), ...adviseOnKept(context, plan)]
 }
 
 /** Keeps the first five problems, because if the principal lacks one permission, every ACL fails with the same error. */
@@ -101,7 +101,7 @@ export const previewAclSync = Effect.fnUntraced(function*(context: AclContext) {
   ]
 })
 
-const NO_CHANGES = { changed: 0, done: [], problems: [], notes: [], isPartial: false } as const
+const NO_CHANGES = { changed: 0, done: [], findings: [], isPartial: false } as const
 
 const applyPlan = Effect.fnUntraced(
   function*(options: AclSyncOptions, plan: AclPlan, keepsRecords: boolean, unproven: string | null) {
@@ -109,7 +109,7 @@ const applyPlan = Effect.fnUntraced(
     const notes = listNotes(options, plan)
     if (flow.control.aclsDryRun) {
       const steps = makeFindings("acl-dry-run", aboutFlow(flow.name), describeSteps("dry run", plan.steps))
-      return { ...NO_CHANGES, notes: [...notes, ...steps] }
+      return { ...NO_CHANGES, findings: [...notes, ...steps] }
     }
     const site = { ...toTargetSite(options), keepsRecords, isUnproven: unproven !== null }
     const { done, problems } = yield* applySteps(site, plan.steps)
@@ -119,7 +119,8 @@ const applyPlan = Effect.fnUntraced(
     if (problems.length === 0 && !keepsRecords) yield* controlLog.write(plan.obsolete)
     // The default mode also runs where the mirror was never meant to change ACLs. Findings name the access that is lost there.
     const isPartial = problems.length > 0 && copiesAll(flow)
-    return { changed: changes.length, done, problems: limitProblems(problems), notes, isPartial }
+    const failures = limitProblems(problems).map((message) => makeTaskFailure(flow.name, message))
+    return { changed: changes.length, done, findings: [...failures, ...notes], isPartial }
   }
 )
 

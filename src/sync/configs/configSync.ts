@@ -23,8 +23,11 @@ import { wasRecreated } from "../../kafka/wire/topicId.ts"
 import type { SelectIntact } from "../../integrity/differences/onlyCopies.ts"
 import { planRetentionRecords } from "./raisedRetention.ts"
 import { trackRequest } from "../../flow/control/unansweredRequests.ts"
+import { makeTaskFailure } from "../../flow/findings/finding.ts"
 
 export interface ConfigSyncOptions<E = WireError> extends ConfigPlanOptions {
+  /** The flow's name. */
+  readonly flow: string
   /** Limits the changes to the topics whose state permits them. Null in a command, which has chosen the topics. */
   readonly withCommands: WithCommands | null
   /** Asked with each target topic's current id. Default: all may be changed. */
@@ -145,7 +148,7 @@ const applyPlans = Effect.fnUntraced(function*<E>(
   options: ConfigSyncOptions<E>,
   all: ReadonlyArray<ConfigPlan>
 ) {
-  const { histories, onChange, store } = options
+  const { flow, histories, onChange, store } = options
   yield* storeDestructive(options, all)
   const { deleted, rejections } = yield* sendTracked(options, all)
   // A topic that was deleted after it was described is left to the next topic refresh.
@@ -159,7 +162,8 @@ const applyPlans = Effect.fnUntraced(function*<E>(
   }
   const sources = new Map(options.topics().map(({ source, target }) => [target, source]))
   const held = plans.flatMap((plan) => describeHeldChanges(plan, sources.get(plan.topic)))
-  return { changed: messages.length, problems: [...new Set(rejections.values())], held }
+  const rejected = [...new Set(rejections.values())].map((message) => makeTaskFailure(flow, message))
+  return { changed: messages.length, findings: [...rejected, ...held] }
 })
 
 /** Kafka addresses configs by name, so the id is read after the configs, and only for the topics that differ. */
@@ -220,5 +224,6 @@ export const syncTopicConfigs = Effect.fn("syncSettings")(function*<E = never>(o
     return applyPlans(options, plans.filter(({ topic }) => !kept.has(topic)))
   }) ?? applyPlans(options, plans)
   yield* storeRetentions(options, planned)
-  return { ...report, problems: [...unreadable.map(({ reason }) => reason), ...report.problems] }
+  const unread = unreadable.map(({ reason }) => makeTaskFailure(options.flow, reason))
+  return { ...report, findings: [...unread, ...report.findings] }
 })

@@ -9,6 +9,8 @@ import { type ConfigChange, describeConfigChange } from "../../topics/configs.ts
 import { indexOwnership } from "../../flow/state/ownership.ts"
 import { planDeadLetterLimits } from "../../topics/deadLetterTopic.ts"
 import type { ConfigSyncOptions } from "./configSync.ts"
+import { makeTaskFailure } from "../../flow/findings/finding.ts"
+import { NOTHING_TO_REPORT } from "../../flow/control/tasks.ts"
 
 type DeadLetterOptions = Pick<ConfigSyncOptions, "rules" | "source" | "targetAdmin" | "topics">
 
@@ -27,20 +29,20 @@ export const planDeadLetterRetention = Effect.fnUntraced(function*(
 })
 
 export const syncDeadLetterRetention = Effect.fnUntraced(function*(
-  options: DeadLetterOptions & Pick<ConfigSyncOptions, "onChange">,
+  options: DeadLetterOptions & Pick<ConfigSyncOptions, "flow" | "onChange">,
   records: ControlRecords,
   name: string | undefined
 ) {
-  const { onChange, targetAdmin } = options
+  const { flow, onChange, targetAdmin } = options
   const changes = name === undefined ? [] : yield* planDeadLetterRetention(options, records, name)
-  if (name === undefined || changes.length === 0) return { changed: 0, problems: [] }
+  if (name === undefined || changes.length === 0) return NOTHING_TO_REPORT
   const error = (yield* alterTopicConfigs(targetAdmin, [{ topic: name, changes }])).get(name)
   if (error !== undefined) {
-    const problem =
+    const message =
       `the dead-letter topic ${name} keeps records for a shorter time than a source topic: ${error.message}. ` +
       "Raise its retention, or list retention.ms and retention.bytes in topic.settings.pinned"
-    return { changed: 0, problems: [problem] }
+    return { changed: 0, findings: [makeTaskFailure(flow, message)] }
   }
   for (const change of changes) onChange(describeConfigChange(name, change))
-  return { changed: changes.length, problems: [] }
+  return { changed: changes.length, findings: [] }
 })

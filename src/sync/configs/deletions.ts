@@ -31,7 +31,7 @@ import type { Naming } from "../../topics/naming.ts"
 import { listStoredRoutes } from "../../flow/state/routes.ts"
 import { type ControlLog, controlTopicName } from "../../flow/control/controlLog.ts"
 import type { ControlRecords } from "../../flow/control/recordKind.ts"
-import { makeTaskReport, type TaskReport } from "../../flow/control/tasks.ts"
+import type { TaskReport } from "../../flow/control/tasks.ts"
 import type { MirroredTopic } from "../../topics/selectTopics.ts"
 import { CONSUMER_OFFSETS } from "../../kafka/admin/clusterIdentity.ts"
 import { listWriters, type OtherFlows, readOtherFlows } from "../../topics/otherFlows.ts"
@@ -40,6 +40,7 @@ import { makePermission } from "../../topics/permission.ts"
 import { indexOwnership } from "../../flow/state/ownership.ts"
 import { makeSourceStorage, makeSurvivorTest, type SourceStorage } from "./rebuiltSource.ts"
 import { planSourceDeletion, readUndecided, type TopicIdentity } from "../../flow/state/identities.ts"
+import { type Finding, makeTaskFailure, makeTaskNote } from "../../flow/findings/finding.ts"
 
 /** A "survivor" is a topic that existed beside the deleted one, and still has its id. It shows that the cluster was not rebuilt. */
 const NO_SURVIVOR =
@@ -198,18 +199,19 @@ const makeDecider = (options: DeletionOptions, gone: DeletedTopics) => {
 const deleteTargets = Effect.fnUntraced(function*(options: DeleteSyncOptions, gone: DeletedTopics) {
   const decide = makeDecider(options, gone)
   const deleted = new Set<string>()
-  const problems: Array<string> = []
-  const notes: Array<string> = []
+  const findings: Array<Finding> = []
   for (const [topic, ids] of gone.topics) {
     const prefix = `topic ${topic} was deleted on the source`
     const routes = gone.writers.filter(({ sourceId }) => ids.has(sourceId))
     const names = new Set(routes.map(({ target }) => target))
-    if (names.size === 0) notes.push(`${prefix}: its target topic is kept because the control topic does not name it`)
+    const noteKept = (name: string, why: string) =>
+      findings.push(makeTaskNote(options.flow, `${prefix}: ${name} is kept because ${why}`))
+    if (names.size === 0) noteKept("its target topic", "the control topic does not name it")
     let failed = false
     for (const name of names.difference(deleted)) {
       const decision = decide(topic, name)
       if (!decision.shouldDelete) {
-        if (decision.why !== null) notes.push(`${prefix}: ${name} is kept because ${decision.why}`)
+        if (decision.why !== null) noteKept(name, decision.why)
         continue
       }
       const problem = yield* deleteTopic(options.targetAdmin, decision.copy)
@@ -218,7 +220,7 @@ const deleteTargets = Effect.fnUntraced(function*(options: DeleteSyncOptions, go
         options.onDeleted(name, `${prefix}: ${name} is deleted (sync.topic.deletes)`)
       } else {
         failed = true
-        problems.push(`${prefix}, and ${name} cannot be deleted: ${problem}`)
+        findings.push(makeTaskFailure(options.flow, `${prefix}, and ${name} cannot be deleted: ${problem}`))
       }
     }
     // If the topic has been recreated meanwhile, its new id must remain the last that was written.
@@ -231,7 +233,7 @@ const deleteTargets = Effect.fnUntraced(function*(options: DeleteSyncOptions, go
       )
     )
   }
-  return makeTaskReport(options.flow, deleted.size, problems, notes)
+  return { changed: deleted.size, findings }
 })
 
 /** The stored topics of this cluster that the file still selects, but that the last topic refresh has not found. */
@@ -261,21 +263,21 @@ const describeUnread = (target: Cluster, { unread }: OtherFlows): string => {
   return `topic deletes are not synced: ${why}. ${remedy}`
 }
 
-/** Reads the facts about these deleted topics. It fails with the pass's report if nothing may be decided now. Changes nothing. */
+/** Reads the facts about these deleted topics. If nothing may be decided now, it fails with the findings that say why. Changes nothing. */
 const examineDeleted = Effect.fnUntraced(function*(
   options: DeletionOptions,
   storage: SourceStorage,
   records: ControlRecords,
   topics: DeletedTopics["topics"]
-): Effect.fn.Return<Result.Result<DeletedTopics, TaskReport>, WireError> {
-  if (topics.size === 0) return Result.fail(makeTaskReport(options.flow, 0))
-  if (yield* storage.mayBeRebuilt) return Result.fail(makeTaskReport(options.flow, 0, [SOURCE_REBUILT]))
+): Effect.fn.Return<Result.Result<DeletedTopics, ReadonlyArray<Finding>>, WireError> {
+  if (topics.size === 0) return Result.fail([])
+  if (yield* storage.mayBeRebuilt) return Result.fail([makeTaskFailure(options.flow, SOURCE_REBUILT)])
   const sinceMs = (yield* Clock.currentTimeMillis) - ACCIDENT_MS
   // After a truncation, every copy is kept. That decision must not wait for the checks below, which could outlast ACCIDENT_MS.
   const mayDelete = findTruncatedSince(records, sinceMs) === undefined
   const others = mayDelete ? options.topics() : []
   const intact = yield* options.selectIntact(others)
-  if (intact.length < others.length) return Result.fail(makeTaskReport(options.flow, 0, [], [SOURCE_UNCHECKED]))
+  if (intact.length < others.length) return Result.fail([makeTaskNote(options.flow, SOURCE_UNCHECKED)])
   const outputs = yield* findTargets(options, records, topics)
   const accidents = yield* findAccidents(
     options.targetAdmin,
@@ -285,7 +287,7 @@ const examineDeleted = Effect.fnUntraced(function*(
   )
   const otherFlows = yield* readOtherFlows(options.targetAdmin, { except: [options.flow], countsHidden: true })
   if (mayDelete && otherFlows.unread.length > 0) {
-    return Result.fail(makeTaskReport(options.flow, 0, [describeUnread(options.targetAdmin, otherFlows)]))
+    return Result.fail([makeTaskFailure(options.flow, describeUnread(options.targetAdmin, otherFlows))])
   }
   return Result.succeed({ ...outputs, accidents, topics, records, otherFlows })
 })
@@ -329,7 +331,7 @@ export const makeDeleteSync = (options: DeleteSyncOptions): Effect.Effect<TaskRe
     const topics = new Map([...missed].filter(([topic]) => gone.has(topic) && before.has(topic)))
     before = gone
     const found = yield* examineDeleted(options, storage, records, topics)
-    if (Result.isFailure(found)) return found.failure
+    if (Result.isFailure(found)) return { changed: 0, findings: found.failure }
     return yield* options.withCommands((commands) =>
       deleteTargets(options, {
         ...found.success,

@@ -7,15 +7,7 @@ import { makeCommand } from "../../flow/findings/commandText.ts"
 import type { TaskReport } from "../../flow/control/tasks.ts"
 import { IN_FLIGHT } from "../../offsets/bounds.ts"
 import { type GroupOffset, isHeldByUnmirrored } from "./groupOffset.ts"
-import {
-  aboutFlow,
-  aboutGroup,
-  aboutTopic,
-  findCause,
-  type Finding,
-  makeFinding,
-  makeFindings
-} from "../../flow/findings/finding.ts"
+import { aboutFlow, aboutGroup, aboutTopic, findCause, type Finding, makeFinding, makeTaskNote } from "../../flow/findings/finding.ts"
 
 const STATE_TEXT: Readonly<Record<string, string>> = {
   active: "is left unchanged on the target",
@@ -59,10 +51,10 @@ export const describeGroupStates = (
 }
 
 /** One message for all groups: a principal with DESCRIBE on the cluster can list every group. */
-const describeDeniedGroups = (alias: string, rows: ReadonlyArray<GroupOffset>): ReadonlyArray<string> => {
-  if (rows.length === 0) return []
-  const groups = listFirst(rows.map(({ group }) => group))
-  return [`groups are not synced because the principal may not DESCRIBE them on "${alias}": ${groups}`]
+const noteDeniedGroups = ({ name, source }: ResolvedFlow, rows: ReadonlyArray<GroupOffset>): ReadonlyArray<Finding> => {
+  const groups = rows.filter(({ closed }) => closed).map(({ group }) => group)
+  const message = `groups are not synced because the principal may not DESCRIBE them on "${source}": ${listFirst(groups)}`
+  return groups.length === 0 ? [] : [makeTaskNote(name, message)]
 }
 
 const describeHeldGroups = (
@@ -114,23 +106,17 @@ export const reportGroups = (
     const remedies = [{ text: "To let it skip them", command: translate(group, false) }]
     return makeFinding("unread-before-start", aboutGroup(group), message, { remedies })
   })
-  const held = [...describeHeldGroups(file, flow, rows), ...unmirrored]
   return {
     isPartial: unreachable.size > 0,
     changed: rows.filter(({ targetCommitted, targetCurrent }) => targetCommitted !== targetCurrent).length,
-    problems: [
+    findings: [
       ...unlisted,
       ...describeGroupStates(rows, PROBLEM_STATES, flow.offsets.syncGroupsIntervalMs),
-      ...held
-    ],
-    notes: [
+      ...describeHeldGroups(file, flow, rows),
+      ...unmirrored,
       ...describeGroupStates(rows, INFO_STATES),
       ...ahead,
-      ...makeFindings(
-        "task-note",
-        aboutFlow(flow.name),
-        describeDeniedGroups(flow.source, all.filter(({ closed }) => closed))
-      )
+      ...noteDeniedGroups(flow, all)
     ]
   }
 }

@@ -18,6 +18,7 @@ import type { FlowCommands } from "../../flow/state/flowCommands.ts"
 import type { WithCommands } from "../../flow/commands/follower.ts"
 import { commitGroup, forEachBatch, GROUPS_PER_BATCH } from "./groupCommit.ts"
 import { formatMs } from "../../util/text.ts"
+import { type Finding, makeTaskFailure } from "../../flow/findings/finding.ts"
 
 const RETENTION = "offsets.retention.minutes"
 /** Short, because the principal may not be allowed to read the retention. */
@@ -108,18 +109,18 @@ const readIntervalMs = (target: Cluster): Effect.Effect<number, WireError> =>
  * Returns a function that renews the offsets if that is due, and returns the problems of the last renewal. The first call
  * renews, because Kafka does not report an offset's age. It must not run concurrently with group sync.
  */
-export const makeOffsetRenewal = (target: Cluster, withCommands: WithCommands) => {
+export const makeOffsetRenewal = (flow: string, target: Cluster, withCommands: WithCommands) => {
   let dueAtMs = -Infinity
-  let problems: ReadonlyArray<string> = []
+  let problems: ReadonlyArray<Finding> = []
+  const toFinding = (message: string): Finding => makeTaskFailure(flow, message)
   return Effect.fnUntraced(
     function*(readScope: () => RenewalScope) {
       const now = yield* nowMs
       if (now < dueAtMs) return problems
-      problems = yield* renewSynced(target, withCommands, readScope())
+      problems = (yield* renewSynced(target, withCommands, readScope())).map(toFinding)
       dueAtMs = now + (problems.length > 0 ? RETRY_MS : yield* readIntervalMs(target))
       return problems
     },
-    (renewing) =>
-      Effect.catch(renewing, ({ message }) => Effect.succeed([`synced offsets are not renewed: ${message}`]))
+    Effect.catch(({ message }) => Effect.succeed([toFinding(`synced offsets are not renewed: ${message}`)]))
   )
 }

@@ -17,13 +17,14 @@ import type { WireError } from "../../kafka/wire/errors.ts"
 import { partitionNameOf, type TopicPartition } from "../../kafka/wire/partitionName.ts"
 import { findSourceStart, toSourcePartition } from "../../offsets/snapshot.ts"
 import { controlTopicName } from "../../flow/control/controlLog.ts"
-import { type ControlTask, makeTaskReport } from "../../flow/control/tasks.ts"
+import type { ControlTask } from "../../flow/control/tasks.ts"
 import { mayMirrorTopic, mayWriteTo, writesRenamedCopy } from "../../topics/topology.ts"
 import { commitGroup } from "./groupCommit.ts"
 import { GROUP_CONCURRENCY } from "./groupPositions.ts"
 import { translateGroupsBack, type TranslatingFlow } from "./groupsBack.ts"
 import { groupFilter, KEPT_GROUP_PREFIX } from "./selectGroups.ts"
 import { firstOffsetToMirror } from "../../flow/state/starts.ts"
+import { type Finding, makeTaskFailure } from "../../flow/findings/finding.ts"
 
 /** A group's offset in an original topic. */
 export interface OriginOffset extends TopicPartition {
@@ -192,7 +193,7 @@ const keepOffsets = Effect.fnUntraced(function*(
   opened: TranslatingFlow,
   prefix: string,
   opposite: ReadonlyArray<ResolvedFlow>
-): Effect.fn.Return<ReadonlyArray<string>, WireError> {
+): Effect.fn.Return<ReadonlyArray<Finding>, WireError> {
   const { clusters: { source }, flow } = opened
   const filters = opposite.map(({ offsets }) => groupFilter(offsets.groups, offsets.groupsExclude, () => new Set()))
   const atMs = yield* Clock.currentTimeMillis
@@ -208,9 +209,9 @@ const keepOffsets = Effect.fnUntraced(function*(
     const failedCommit = outcomes.values().find((failure) => failure !== null)
     const untranslated = offsets.find(({ offset }) => offset === null)
     const reason = (failedCommit ?? untranslated)?.reason
-    return reason === undefined
-      ? []
-      : [`the offsets of group ${group} on "${flow.target}" are not kept on "${flow.source}": ${reason}`]
+    if (reason === undefined) return []
+    const message = `the offsets of group ${group} on "${flow.target}" are not kept on "${flow.source}": ${reason}`
+    return [makeTaskFailure(flow.name, message)]
   })
   const byGroup = Map.groupBy(translated, ({ group }) => group)
   return (yield* Effect.forEach(byGroup, keep, { concurrency: GROUP_CONCURRENCY })).flat()
@@ -235,7 +236,7 @@ export const makeOriginTasks = (
       Map.groupBy(inUse, toKeptPrefix),
       (flows) => keepOffsets(config, opened, ...flows)
     )
-    return makeTaskReport(flow.name, 0, problems.flat())
+    return { changed: 0, findings: problems.flat() }
   }).pipe(skipAvoidedBrokers)
   return [{
     name: ORIGIN_TASK,

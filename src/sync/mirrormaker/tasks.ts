@@ -5,7 +5,7 @@ import { readEmittedConfigs } from "../../topics/emittedTopics.ts"
 import type { Cluster } from "../../kafka/wire/cluster.ts"
 import type { GroupOffset } from "../groups/groupOffset.ts"
 import { checkpointRecord, heartbeatRecord, type EmittedRecord, type OffsetSync, offsetSyncRecord } from "./formats.ts"
-import { type ControlTask, makeTaskReport, reportFailure, type TaskReport } from "../../flow/control/tasks.ts"
+import { type ControlTask, mergeReports, NOTHING_TO_REPORT, reportFailure, type TaskReport } from "../../flow/control/tasks.ts"
 import { checkpointsTopic, offsetSyncsTopic } from "../../topics/naming.ts"
 import { HEARTBEATS } from "../../flow/heartbeatTopics.ts"
 import { partitionIndexes, type TopicPartition } from "../../kafka/wire/partitionName.ts"
@@ -18,10 +18,10 @@ import { targetMapOf } from "../../offsets/offsetMap.ts"
 import type { OffsetMapReader } from "../../offsets/offsetsTopic.ts"
 import type { Translator } from "../../offsets/translator.ts"
 import { encodeBatch } from "../../kafka/wire/batch/records.ts"
-import { type WireError } from "../../kafka/wire/errors.ts"
-import { OperationFailed } from "../../kafka/wire/errors.ts"
+import { OperationFailed, type WireError } from "../../kafka/wire/errors.ts"
 import type { Runs } from "../../offsets/runs.ts"
 import { findTopic, tryEnsureInternalTopic } from "../../kafka/admin/internalTopic.ts"
+import { makeTaskFailure } from "../../flow/findings/finding.ts"
 
 // Produces the records that MirrorMaker 2's clients read (formats.ts) to a compacted topic, skipping unchanged ones.
 //
@@ -46,7 +46,10 @@ const BATCH_RECORDS = 1_000
 /** `always`: also produce records that have not changed, as heartbeats need. */
 export const makeEmitter = (options: EmitterOptions, always = false): Emit => {
   const { admin, producer, replicas, topic } = options
-  const report = (changed: number, problems?: ReadonlyArray<string>) => makeTaskReport(options.flow, changed, problems)
+  const reportRejection = (changed: number, what: string, reason: string): TaskReport => ({
+    changed,
+    findings: [makeTaskFailure(options.flow, `could not ${what} ${topic} on "${options.cluster.name}": ${reason}`)]
+  })
   const sent = new Map<string, string>()
   let topicId: string | undefined
   return Effect.fnUntraced(function*(records) {
@@ -61,13 +64,11 @@ export const makeEmitter = (options: EmitterOptions, always = false): Emit => {
     // Forget the keys of deleted groups, so that the map does not grow.
     const keys = new Set(records.map(({ key }) => key.toString("latin1")))
     for (const key of sent.keys()) if (!keys.has(key)) sent.delete(key)
-    if (changed.length === 0) return report(0)
+    if (changed.length === 0) return NOTHING_TO_REPORT
     if (topicId === undefined) {
       const configs = yield* readEmittedConfigs(admin, topic)
       const rejection = yield* tryEnsureInternalTopic(admin, topic, replicas, configs, "emitted")
-      if (rejection !== null) {
-        return report(0, [`could not create ${topic} on "${options.cluster.name}": ${rejection}`])
-      }
+      if (rejection !== null) return reportRejection(0, "create", rejection)
       topicId = (yield* findTopic(admin, topic))?.id
     }
     const timestamp = BigInt(yield* Clock.currentTimeMillis)
@@ -83,12 +84,10 @@ export const makeEmitter = (options: EmitterOptions, always = false): Emit => {
         )
       )
       const outcome = outcomes[0]
-      if (outcome?.ok === false) {
-        return report(at, [`could not produce to ${topic} on "${options.cluster.name}": ${outcome.error.message}`])
-      }
+      if (outcome?.ok === false) return reportRejection(at, "produce to", outcome.error.message)
       for (const { key, value } of part) sent.set(key.toString("latin1"), value.toString("latin1"))
     }
-    return report(always ? 0 : changed.length)
+    return { changed: always ? 0 : changed.length, findings: [] }
   })
 }
 
@@ -141,12 +140,6 @@ export interface OffsetTranslation {
 
 type Clients = Pick<EmitterOptions, "cluster" | "admin" | "flow" | "producer">
 
-const mergeReports = (reports: ReadonlyArray<TaskReport>): TaskReport => ({
-  changed: reports.reduce((sum, { changed }) => sum + changed, 0),
-  problems: reports.flatMap(({ problems }) => problems),
-  notes: reports.flatMap(({ notes }) => notes)
-})
-
 /** A heartbeat that is written to the source stands for the reverse flow, so its source and target aliases are swapped. */
 const makeHeartbeatTask = ({ flow }: EmitterFlow, target: Clients, source: Clients): ControlTask => {
   const { heartbeatsAt: at, heartbeatsIntervalMs: intervalMs, heartbeatsReplicas: replicas } = flow.offsets
@@ -161,7 +154,7 @@ const makeHeartbeatTask = ({ flow }: EmitterFlow, target: Clients, source: Clien
     const beats = directions.map(({ emit, from, to }) =>
       reportFailure(flow.name, emit([heartbeatRecord(from, to, now)]))
     )
-    return mergeReports(yield* Effect.all(beats, { concurrency: 2 }))
+    return mergeReports(...yield* Effect.all(beats, { concurrency: 2 }))
   })
   return { name: "heartbeats", intervalMs, pass }
 }

@@ -110,11 +110,11 @@ export const startFlowSchemas = Effect.fnUntraced(function*(
       const changed = copied
       copied = 0
       if (changed > 0) yield* Effect.logInfo(`copied ${pluralize(changed, "schema version")} to "${flow.target}"`)
-      const problems = [
+      const findings = [
         ...makeFindings("schemas-unusable", aboutFlow(flow.name), limitMessages(describeFailures(result))),
         ...makeFindings("schema-not-copied", aboutFlow(flow.name), limitMessages(result.warnings))
       ]
-      return { changed, problems, notes: [], isPartial: result.failures.length > 0 }
+      return { changed, findings, isPartial: result.failures.length > 0 }
     })
   }
   options.state.problems.withdraw(toTaskOwner(task.name))

@@ -60,6 +60,7 @@ describe("the offset-map topic", () => {
           return apiKey === deleteRecords.key ? { kind: "answer", response } : null
         })
         const compact = makeCompaction({
+          flow: "f",
           source: cluster,
           topics: () => [],
           topic,

@@ -65,6 +65,7 @@ describe("a topic that was deleted on the source", () => {
       const topicById: Cluster["topicById"] = (asked) =>
         asked === hidden ? Effect.fail(refused) : Effect.succeed(asked === leftOut ? there : null)
       const compact = makeCompaction({
+        flow: "f",
         source: { topicById },
         topics: () => [{ source: "orders", sourceId: mirrored, target: "east.orders", partitions: 1 }],
         topic: {

@@ -15,6 +15,7 @@ import { makeEmbedded } from "../../kit/embedded/embedded.ts"
 import { deleteTopic } from "../../kit/embedded/model/topics.ts"
 import { compactingAlways, TINY_BUDGET } from "./memoryHistory.ts"
 import { countRuns } from "./snapshots.ts"
+import { describeFinding } from "../../../src/flow/findings/finding.ts"
 
 const HISTORY = historyTopicName("flow")
 
@@ -35,6 +36,7 @@ const makeWorld = Effect.gen(function*() {
   const writer = makeBlockWriter(cluster, cluster, "flow")
   const state = { write: writer.write, targetStart: 0, positions: [] as Array<number> }
   const compaction = makeCompaction({
+    flow: "f",
     source: cluster,
     topics: () => [],
     topic: compactingAlways(leader),
@@ -127,9 +129,9 @@ describe("a compaction", () => {
     "waits for an unavailable history topic, but not forever",
     inWorld(function*({ compact, leader, state }) {
       state.write = () => Effect.fail(new ProtocolError({ what: "no leader" }))
-      for (let n = 0; n < 30; n++) assert.match((yield* compact).join(), /keeps growing: .*no leader/)
+      for (let n = 0; n < 30; n++) assert.match((yield* compact).map(describeFinding).join(), /keeps growing: .*no leader/)
       assert.strictEqual(yield* translate(leader, 1), "2")
-      assert.match((yield* compact).join(), /history cannot be stored: .*no leader/)
+      assert.match((yield* compact).map(describeFinding).join(), /history cannot be stored: .*no leader/)
       assert.strictEqual(yield* translate(leader, 1), "0?")
     })
   )
@@ -142,7 +144,7 @@ describe("a compaction", () => {
       yield* mirror(40, 80)
       state.write = () => Effect.succeed("denied")
       state.positions = [50]
-      assert.match((yield* compact).join(), /history cannot be stored: denied/)
+      assert.match((yield* compact).map(describeFinding).join(), /history cannot be stored: denied/)
       const topic = yield* open
       assert.deepStrictEqual(yield* Effect.forEach([1, 50, 52], (at) => translate(topic, at)), ["2", "100", "102?"])
     })

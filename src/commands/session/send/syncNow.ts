@@ -17,6 +17,7 @@ import { readCommands } from "../../../flow/state/flowCommands.ts"
 import { alterTopicConfigs } from "../../../kafka/admin/alterConfigs.ts"
 import { toSelectIntact } from "../../../integrity/truncation/intactLogs.ts"
 import { makeLogCheck } from "../read/intactLogs.ts"
+import { isNote } from "../../../flow/status/problems.ts"
 
 export const syncConfigs = Effect.fnUntraced(
   function*({ config, onStep, reader, sender }: SendContext, { flow, pending }: TopicSnapshot) {
@@ -68,14 +69,14 @@ const syncAclsOnce = Effect.fnUntraced(function*({ onStep, reader, sender }: Sen
   if (!hasAcls || !(yield* mayAlterAcls(targetAdmin))) return []
   onStep("syncing the ACLs")
   const context = yield* openAclContext(reader, clusters)
-  const { done, problems } = yield* syncAcls({
+  const { done, findings } = yield* syncAcls({
     ...context,
     controlLog: toAclLog(sender),
     withCommands: null,
     onChange: () => {}
   })
   yield* awaitAcls(targetAdmin, listChangedAcls(done))
-  return problems
+  return findings.filter((finding) => !isNote(finding)).map(({ message }) => message)
 })
 
 export const copyAcls = Effect.fnUntraced(function*(context: SendContext) {

@@ -179,7 +179,7 @@ export const OF_REPLAY = {
 }
 
 export const OF_DELETION_SYNC = {
-  "with a topic that the source still has": toDeletionSync(makeMirrored(SYNCS_DELETIONS), /"problems":\[\]/),
+  "with a topic that the source still has": toDeletionSync(makeMirrored(SYNCS_DELETIONS), /"findings":\[\]/),
   "with another flow's records in the copy": toDeletionSync(
     makeMirrored(SYNCS_DELETIONS).pipe(Effect.tap(addOtherWriter), Effect.tap(removeStock)),
     /flow other has also mirrored to it/

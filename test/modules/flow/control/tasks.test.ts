@@ -13,7 +13,7 @@ describe("a control task that another process takes over", () => {
   it.effect("no longer reports problems in this process", () =>
     Effect.gen(function*() {
       const { counts, state } = yield* watchFlowState
-      const pass = Effect.succeed({ changed: 0, problems: [makeFailure("no right")], notes: [] })
+      const pass = Effect.succeed({ changed: 0, findings: [makeFailure("no right")] })
       const running = yield* Effect.forkChild(
         runTasks([{ name: "acls", intervalMs: 60_000, pass }], {
           state,
@@ -46,7 +46,7 @@ it.effect("a pass that hangs makes its task overdue, and is abandoned for a new 
     const state = makeFlowState()
     let passes = 0
     const pass = Effect.suspend(() =>
-      ++passes === 2 ? Effect.never : Effect.succeed({ changed: 0, problems: [], notes: [] })
+      ++passes === 2 ? Effect.never : Effect.succeed({ changed: 0, findings: [] })
     )
     const ports = { state, changed: new Signal(), onPass: () => undefined }
     yield* Effect.forkChild(runTasks([{ name: "groups", intervalMs: 5_000, pass }], ports), { startImmediately: true })
@@ -63,7 +63,7 @@ it.effect("a failed pass of an hourly task is retried after a minute", () =>
     const pass = Effect.suspend(() =>
       ++passes === 1
         ? Effect.fail(new Unavailable({ what: "down" }))
-        : Effect.succeed({ changed: 0, problems: [], notes: [] })
+        : Effect.succeed({ changed: 0, findings: [] })
     )
     const ports = { state, changed: new Signal(), onPass: () => undefined }
     yield* Effect.forkChild(runTasks([{ name: "acls", intervalMs: 3_600_000, pass }], ports))

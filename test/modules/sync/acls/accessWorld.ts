@@ -11,6 +11,7 @@ import type { MirroredTopic } from "../../../../src/topics/selectTopics.ts"
 import type { Plain } from "../../../kit/configFile.ts"
 import { installAcls } from "../../../kit/embedded/acls.ts"
 import { makeFlowWorld } from "../../service/flowWorld.ts"
+import { isNote } from "../../../../src/flow/status/problems.ts"
 
 export { runAclCommand } from "../../../kit/embedded/aclCommand.ts"
 
@@ -19,11 +20,12 @@ const open = Effect.fnUntraced(function*(config: ResolvedConfig) {
   return { reader, context: yield* openAclContext(reader, yield* requireKnown(reader.clusters)) }
 })
 
-/** Runs one pass of the first flow's ACL sync. */
+/** Runs one pass of the first flow's ACL sync, and sorts its findings into problems and notes. */
 export const syncOnce = Effect.fnUntraced(function*(config: ResolvedConfig) {
   const { context, reader: { flow, target } } = yield* open(config)
   const controlLog = yield* makeControlLog({ target, flow: flow.name, log: () => {} })
-  return yield* syncAcls({ ...context, controlLog, onChange: () => {} })
+  const { findings, ...report } = yield* syncAcls({ ...context, controlLog, onChange: () => {} })
+  return { ...report, problems: findings.filter((one) => !isNote(one)), notes: findings.filter(isNote) }
 }, Effect.scoped)
 
 export const makeAccessWorld = Effect.fnUntraced(function*(flow: Plain, ...onEast: ReadonlyArray<string>) {

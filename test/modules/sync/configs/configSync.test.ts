@@ -17,6 +17,7 @@ import { metadata } from "../../../../src/kafka/wire/messages/metadata.ts"
 import type { Encoded } from "../../../../src/kafka/wire/protocol/schema.ts"
 import { itVirtual } from "../../../kit/virtualTime.ts"
 import { removeTopic } from "../../service/removeTopic.ts"
+import { isNote } from "../../../../src/flow/status/problems.ts"
 
 const EAST = "east-000000000000000000"
 
@@ -64,6 +65,7 @@ describe("topic config sync", () => {
         return null
       })
       const pass = syncTopicConfigs({
+        flow: "f",
         selectIntact: Effect.succeed,
         source,
         targetAdmin: target,
@@ -71,10 +73,10 @@ describe("topic config sync", () => {
         rules,
         onChange: (change) => void changes.push(change)
       })
-      assert.deepInclude(yield* pass, { changed: 2, problems: [] })
+      assert.deepInclude(yield* pass, { changed: 2, findings: [] })
       assert.deepStrictEqual([settings(west, "east.a"), settings(west, "east.b")], [{ "retention.ms": "1000" }, {}])
       assert.lengthOf(changes, 2)
-      assert.deepInclude(yield* pass, { changed: 0, problems: [] })
+      assert.deepInclude(yield* pass, { changed: 0, findings: [] })
       assert.strictEqual(alterations, 1)
     })))
 
@@ -110,7 +112,8 @@ describe("topic config sync", () => {
           }
         }
       })
-      const { changed, problems } = yield* syncTopicConfigs({
+      const { changed, findings } = yield* syncTopicConfigs({
+        flow: "f",
         selectIntact: Effect.succeed,
         source,
         targetAdmin: target,
@@ -123,9 +126,9 @@ describe("topic config sync", () => {
         [settings(west, "east.a"), settings(west, "east.b")],
         [{ "retention.ms": "1000" }, { "retention.ms": "2000" }]
       )
-      assert.lengthOf(problems, 1)
+      assert.deepStrictEqual(findings.map(({ code }) => code), ["task-failed"])
       assert.match(
-        problems[0] ?? "",
+        findings[0]!.message,
         /topic east\.a: segment\.bytes cannot be set to 1048576: .*POLICY_VIOLATION.*our policy/
       )
     })))
@@ -224,7 +227,7 @@ describe("topic delete sync", () => {
       const first = yield* pass
       assert.strictEqual(first.changed, 0)
       assert.match(
-        first.notes.map(({ message }) => message).join("\n"),
+        first.findings.filter(isNote).map(({ message }) => message).join("\n"),
         /theirs is kept because no broker has confirmed that this flow created it.*\n.*recreated is kept.*\n.*shared is kept because flow g has.*\n.*routed is kept because flow g has/
       )
       yield* removeTopic(east, "b")
@@ -249,9 +252,10 @@ describe("topic delete sync", () => {
       const { leader } = partition
       partition.leader = -1
       yield* pass
-      const { changed, problems } = yield* pass
+      const { changed, findings } = yield* pass
       assert.strictEqual(changed, 0)
-      assert.match(problems[0]!.message, /^topic deletes are not synced: __onceover_control_g cannot be read/)
+      assert.strictEqual(findings[0]!.code, "task-failed")
+      assert.match(findings[0]!.message, /^topic deletes are not synced: __onceover_control_g cannot be read/)
       partition.leader = leader
       assert.strictEqual((yield* pass).changed, 1)
     })))
@@ -273,11 +277,11 @@ describe("topic delete sync", () => {
         ...wrote(west, "5", "east.both.2"),
         ...made(west, ...west.state.topics.keys())
       ])
-      assert.deepInclude(yield* pass, { changed: 0, notes: [] })
-      const { changed, notes: said } = yield* pass
+      assert.deepInclude(yield* pass, { changed: 0, findings: [] })
+      const { changed, findings } = yield* pass
       assert.strictEqual(changed, 1)
       assert.match(
-        said.map(({ message }) => message).join(),
+        findings.filter(isNote).map(({ message }) => message).join(),
         /^topic both was deleted on the source: east\.both is kept/
       )
       const left = [...west.state.topics.keys()].filter((name) => name.startsWith("east.")).toSorted()

@@ -24,6 +24,6 @@ describe("the emitter", () => {
       for (const records of [[checkpoint], [checkpoint], [], [checkpoint]]) written.push((yield* emit(records)).changed)
       assert.deepStrictEqual(written, [1, 0, 0, 1])
       yield* deleteTopic(cluster, { name: "east.checkpoints.internal", id: ZERO_UUID })
-      assert.deepStrictEqual(yield* emit([checkpoint]), { changed: 1, problems: [], notes: [] })
+      assert.deepStrictEqual(yield* emit([checkpoint]), { changed: 1, findings: [] })
     }))
 })
