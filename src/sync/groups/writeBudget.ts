@@ -1,24 +1,21 @@
 /** Limits the control records that follow the groups' commits. Groups commit all the time, and every command reads the whole topic. */
 import type { ControlRecord } from "../../flow/control/recordKind.ts"
+import { TokenBucket } from "../../util/tokenBucket.ts"
 
 const BURST_BYTES = 256 * 1024
 /** About 3 MB a week, which is how long a broker by default leaves a segment uncompacted. */
-const BYTES_PER_SECOND = 5
+const MS_PER_BYTE = 200
 
-export class WriteBudget {
-  #bytes = BURST_BYTES
-  #refilledAtMs = -Infinity
-
-  get isSpent(): boolean {
-    return this.#bytes <= 0
+export class WriteBudget extends TokenBucket {
+  constructor() {
+    super(BURST_BYTES, MS_PER_BYTE)
   }
 
-  refill(atMs: number): void {
-    this.#bytes = Math.min(BURST_BYTES, this.#bytes + (atMs - this.#refilledAtMs) / 1_000 * BYTES_PER_SECOND)
-    this.#refilledAtMs = atMs
+  get isSpent(): boolean {
+    return this.tokens <= 0
   }
 
   spend([key, value]: ControlRecord): void {
-    this.#bytes -= key.length + (value?.length ?? 0)
+    this.tokens -= key.length + (value?.length ?? 0)
   }
 }
