@@ -1,46 +1,58 @@
 /**
- * Completes a snapshot with the history blocks that one request needs, so that the rules stay pure.
+ * Makes the offset map exact where one request needs it, by fetching from the history topic. The map itself is not changed.
  *
- * The map keeps old offsets only approximately, and the exact ones are in blocks of the history topic (archiving.ts). The rules
- * of translation send no request. So this file lists the offsets that they will look up, and fetches those blocks first. The
- * rules then read each partition's runs through `snapshot.restored`.
+ * To stay small, the map merges its old runs. A merged run says only that the source offsets 0 to 999, say, have their copies
+ * somewhere in the target offsets 0 to 1,200. The runs that it has replaced are in a block of the history topic. To translate
+ * offset 500 exactly, that block must be fetched, which is called restoring the run.
+ *
+ * The rules of translation (bounds.ts) are pure, and cannot fetch. So this file lists the offsets that they will look up, and
+ * restores the runs there. It returns a snapshot whose `restored` gives the rules the exact runs in place of the merged ones.
  */
 import { Effect } from "effect"
 import { partitionNameOf, type TopicPartition } from "../kafka/wire/partitionName.ts"
 import { replacedBelow } from "../flow/state/routes.ts"
 import { findRuns, type ResumeRequest } from "./bounds.ts"
 import type { CopyIndex } from "./copyIndex.ts"
-import type { Lookup } from "./lookups.ts"
+import type { Lookup, Side } from "./lookups.ts"
 import { restoreRuns, UNRESTORED } from "./restoreRuns.ts"
 import { findFirstUnmapped, findSourceStart, type TranslationSnapshot } from "./snapshot.ts"
 
-/** `current`: a target offset up to which the consumer's records are counted. */
+/** The rules treat the records before and after these source offsets differently, so a run that spans one must be exact. */
+const listBoundaries = (snapshot: TranslationSnapshot, request: ResumeRequest): ReadonlyArray<Lookup> => {
+  const firstWithoutCopy = findFirstUnmapped(snapshot, request, request.position)
+  const firstInCurrentTarget = replacedBelow(snapshot.records, request.topic, request.partition)
+  return [firstWithoutCopy, firstInCurrentTarget].filter((offset) => offset > 0)
+    .map((offset) => ({ side: "source", from: offset - 1, to: offset + 1 }))
+}
+
+/** Restores what it takes to translate a consumer's position, and to count its unread records before the target offset `countedEnd`. */
 export const restoreSnapshot = Effect.fnUntraced(function*(
   snapshot: TranslationSnapshot,
   request: ResumeRequest,
-  current = 0
+  countedEnd = 0
 ): Effect.fn.Return<TranslationSnapshot> {
-  const { copiedBack, copies, records, target } = snapshot
+  const { copiedBack, copies, target } = snapshot
   const { partition, position, topic } = request
-  const limits = [target.starts.get(partitionNameOf(request.target)) ?? 0, current]
+  // If the source has deleted the record at the position, the consumer continues at the log start offset.
   const positions = [...new Set([position, Math.max(position, findSourceStart(snapshot, request) ?? 0)])]
-  const resumeFrom = (side: Lookup["side"]) => positions.map((one) => ({ side, position: one, limits }))
+  const limits = [target.starts.get(partitionNameOf(request.target)) ?? 0, countedEnd]
+  const lookUpPositions = (side: Side) => positions.map((one): Lookup => ({ side, position: one, limits }))
+
   let restored = UNRESTORED
-  const own = findRuns(snapshot, request)
-  if (own !== undefined && own.linkedEnds.source > 0) {
-    // The rules also divide the runs at these source offsets.
-    const edges = [findFirstUnmapped(snapshot, request, position), replacedBelow(records, topic, partition)]
-      .filter((offset) => offset > 0)
-      .map((offset): Lookup => ({ side: "source", from: offset - 1, to: offset + 1 }))
-    restored = yield* restoreRuns(copies.history, own, [...resumeFrom("source"), ...edges])
+  const runs = findRuns(snapshot, request)
+  const hasMergedRuns = runs !== undefined && runs.linkedEnds.source > 0
+  if (hasMergedRuns) {
+    const lookups = [...lookUpPositions("source"), ...listBoundaries(snapshot, request)]
+    restored = yield* restoreRuns(copies.history, runs, lookups)
   }
-  for (const { history, runs } of copiedBack(topic.source, partition)?.maps ?? []) {
-    restored = yield* restoreRuns(history, runs, resumeFrom("target"), restored)
+  // A flow in the other direction writes to this flow's source. In its map, the position is therefore a target offset.
+  for (const opposite of copiedBack(topic.source, partition)?.maps ?? []) {
+    restored = yield* restoreRuns(opposite.history, opposite.runs, lookUpPositions("target"), restored)
   }
   return restored === UNRESTORED ? snapshot : { ...snapshot, restored, copies: { ...copies, restored } }
 })
 
-/** Restores what the map knew about the target offsets [from, to). */
+/** Restores what it takes to determine which of the target offsets [from, to) hold copies. */
 export const restoreCopies = Effect.fnUntraced(function*(
   index: CopyIndex,
   at: TopicPartition,

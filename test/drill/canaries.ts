@@ -181,7 +181,7 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
   "reads-no-history-block": {
     invariant: 11,
     file: "offsets/restoreSnapshot.ts",
-    find: /own\.linkedEnds\.source > 0/,
+    find: /runs\.linkedEnds\.source > 0/,
     replace: "false",
     script: "group-in-a-merged-range"
   },

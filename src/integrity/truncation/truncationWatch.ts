@@ -151,11 +151,7 @@ export class TruncationWatch {
   readonly #queues = { waiting: new CheckQueue<PartitionWatch>(), idle: new CheckQueue<PartitionWatch>() }
   /** Without an offset map, the last batches go to the control topic. Every start reads all of that, so this rations them. */
   readonly #budget = new BatchBudget<PartitionWatch>()
-  /**
-   * After a kill, a flow without an offset map has processed offsets past a log's stored batch, where a check cannot see a restore.
-   * So that log's "intact" is postponed until every log has had a check. If one shows a restore, the log is checked again with
-   * `followsRestore`, under which the records at those offsets count as unproven.
-   */
+  /** Without an offset map, a log's first verdict may depend on those of the others. */
   readonly #restore: RestoreEvidence<PartitionWatch>
   /** Overlapping checks must store a gap only once. */
   readonly #ordering = Semaphore.makeUnsafe(1)
@@ -352,7 +348,7 @@ export class TruncationWatch {
       storedBatch,
       processed: isOutdated || progressIn === "consumer" ? 0 : processed,
       needsMap: !isOutdated && !hasLastBatch,
-      followsRestore: !hasLastBatch && this.#restore.affects(watch),
+      followsRestore: !hasLastBatch && this.#restore.mayBeRestored(watch),
       wasInterrupted: !trustsLastBatch(before),
       wasShort: before.kind === "suspect" && before.wasShort,
       reported: before.kind === "suspect" ? before.reported : null

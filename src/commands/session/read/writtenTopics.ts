@@ -1,4 +1,10 @@
-/** Determines which target topics a client still writes to. Changes nothing. */
+/**
+ * Determines which target topics an application still writes to, before a command blocks writes to them. Changes nothing.
+ *
+ * It reads the topics' end offsets twice, a quiet period apart. A topic is active if it has grown, or has an open transaction. The
+ * flow itself may be the writer, as when `reverse` copies stranded records. So an active topic that the flow is mirroring counts
+ * only if it has new records that the offset map does not list as copies.
+ */
 import { Effect } from "effect"
 import type { ResolvedFlow } from "../../../config/types.ts"
 import {
@@ -17,43 +23,48 @@ import { between } from "../../../util/offsetRanges.ts"
 import { type MirroredTopics, readMirroredTopics } from "./mirroredTopics.ts"
 import { listStoredTopics } from "../../../flow/state/identities.ts"
 
-/** Whether the offset map explains all growth between the two readings. The map must have been read after both. */
-const hasOnlyCopies = Effect.fnUntraced(function*(
+/** Whether the flow has written all that the topic has gained between the two readings. Read the map after both. */
+const hasGainedOnlyCopies = Effect.fnUntraced(function*(
   { classifier, copies }: MirroredTopics,
   { id, name, partitions }: TopicMetadata,
   before: SourceEnds,
-  now: SourceEnds
+  after: SourceEnds
 ) {
   for (const { partition } of partitions) {
     const key = partitionName(name, partition)
-    const [from = 0, to = 0, high = 0] = [before.stable, now.stable, before.high].map((ends) => ends.get(key))
-    // The flow's transactions are much shorter than the quiet period.
-    if (to < high) return false
+    const stableEnd = after.stable.get(key) ?? 0
+    // The flow's transactions are much shorter than the quiet period, so one that has lasted it is an application's.
+    const hasLongTransaction = stableEnd < (before.high.get(key) ?? 0)
+    if (hasLongTransaction) return false
+    const gained = between(before.stable.get(key) ?? 0, stableEnd)
     const at = { topic: name, topicId: id, partition }
-    const { foreign, unknown } = yield* classifier.findForeign(copies, at, between(from, to), "bounded")
+    const { foreign, unknown } = yield* classifier.findForeign(copies, at, gained, "bounded")
     if (foreign.length + unknown.length > 0) return false
   }
   return true
 })
 
-/** The flow itself writes to a topic whose stranded records it is copying. */
+/** Returns those of `names` that an application writes to. `records` are the flow's control records. */
 export const findWrittenTopics = Effect.fnUntraced(function*(
   target: Cluster,
   flow: ResolvedFlow,
   records: ControlRecords,
   names: ReadonlyArray<string>
 ) {
-  const found = yield* findTopics(target, names)
-  if (found.size === 0) return new Set<string>()
-  const read = readSourceEnds(target, toTopicLogs(found))
-  const [before, now] = [yield* read, yield* Effect.delay(read, QUIET_PERIOD)]
-  const written = new Set(findActiveProducers(target.name, before, now).map(({ subject }) => subject.name))
-  const copying = selectPermitted(readCommands(records), "records", listStoredTopics(flow, records))
-    .filter((topic) => written.has(topic.target ?? ""))
-  if (copying.length === 0) return written
-  const mirrored = yield* readMirroredTopics(target, flow, copying, records)
-  for (const copy of copying.flatMap((topic) => found.get(topic.target ?? "") ?? [])) {
-    if (yield* hasOnlyCopies(mirrored, copy, before, now)) written.delete(copy.name)
+  const existing = yield* findTopics(target, names)
+  if (existing.size === 0) return new Set<string>()
+  // These helpers are named after the source, but they read any cluster.
+  const readEnds = readSourceEnds(target, toTopicLogs(existing))
+  const before = yield* readEnds
+  const after = yield* Effect.delay(readEnds, QUIET_PERIOD)
+  const active = new Set(findActiveProducers(target.name, before, after).map(({ subject }) => subject.name))
+
+  const mirroring = selectPermitted(readCommands(records), "records", listStoredTopics(flow, records))
+    .filter((topic) => active.has(topic.target ?? ""))
+  if (mirroring.length === 0) return active
+  const mirrored = yield* readMirroredTopics(target, flow, mirroring, records)
+  for (const copy of mirroring.flatMap((topic) => existing.get(topic.target ?? "") ?? [])) {
+    if (yield* hasGainedOnlyCopies(mirrored, copy, before, after)) active.delete(copy.name)
   }
-  return written
+  return active
 })
