@@ -44,8 +44,8 @@ export const GroupCommitterRecord = defineKind(
 )
 
 /**
- * [group id]: the group has a life of its own on the target, as its offset in this target partition has shown. `cut` is the version
- * of the topic's last cut at that time, or 0. The format requires it, but it has no effect (sync/groups/localGroups.ts).
+ * [group id]: the group has a life of its own on the target, as its offset in this target partition has shown. `cut` has no
+ * effect and is written as 0, because 0.13.0 rejects a record without it.
  */
 export const LocalGroupRecord = defineKind(
   "local-group",
@@ -113,7 +113,6 @@ export const SeenHandOversRecord = defineKind(
 type Position = TopicPartition & { readonly offset: number }
 
 export type Committer = ValueOf<typeof GroupCommitterRecord>
-export type LocalVerdict = ValueOf<typeof LocalGroupRecord>
 export type GroupHandOver = Omit<ValueOf<typeof HandOverRecord>, "byPromotion">
 
 export interface WithheldTopic extends ValueOf<typeof WithheldOffsetsRecord> {
@@ -167,9 +166,9 @@ export const readStoredGroups = (records: ControlRecords) => ({
   findAhead: (group: string, topic: string): AheadTopic["offsets"] | undefined =>
     AheadGroupRecord.get(records, [group, topic]),
   findCommitter: (): Committer | undefined => GroupCommitterRecord.get(records, []),
-  findLocalVerdict: (group: string): LocalVerdict | undefined => LocalGroupRecord.get(records, [group]),
+  findLocalVerdict: (group: string): TopicPartition | undefined => LocalGroupRecord.get(records, [group]),
   /** By group id. */
-  listLocalVerdicts: (): ReadonlyMap<string, LocalVerdict> =>
+  listLocalVerdicts: (): ReadonlyMap<string, TopicPartition> =>
     new Map(LocalGroupRecord.list(records).map(([[group], verdict]) => [group, verdict])),
   listWithheld: (): ReadonlyArray<WithheldTopic> =>
     WithheldOffsetsRecord.list(records).map(([[group, target], value]) => ({ ...value, group, target })),
@@ -201,8 +200,10 @@ export const planAhead = (
 export const planCommitter = (committer: Committer): ControlRecord => GroupCommitterRecord.make([], committer)
 
 /** Null ends the verdict. */
-export const planLocalVerdict = (group: string, verdict: LocalVerdict | null): ControlRecord =>
-  verdict === null ? LocalGroupRecord.tombstone([group]) : LocalGroupRecord.make([group], verdict)
+export const planLocalVerdict = (group: string, verdict: TopicPartition | null): ControlRecord =>
+  verdict === null
+    ? LocalGroupRecord.tombstone([group])
+    : LocalGroupRecord.make([group], { topic: verdict.topic, partition: verdict.partition, cut: 0 })
 
 /** Ends a group's verdict, and lets group sync move it from these offsets. */
 export const planAcceptance = (group: string, positions: ReadonlyArray<Position>): ReadonlyArray<ControlRecord> => [

@@ -33,9 +33,8 @@ const ReportedCause = Schema.Struct({
 export type ReportedCause = typeof ReportedCause.Type
 
 /**
- * The stored `shownAs` says what a finding blocks, so that a reader need not know its code. Each value implies a general code. Release
- * 0.12.0 reads only `shownAs`, and stores no general code. Neither does this one, or that release would count a partition twice that
- * is blocked in both processes.
+ * The stored `shownAs` says what a finding blocks, so that a reader need not know its code. Each value implies a general code, which
+ * is not stored. So for most findings, `shownAs` is all that a report has, and every release requires it.
  */
 const GENERAL_CODES = { partition: "partition-blocked", stall: "flow-blocked", task: "task-failed" } as const
 

@@ -122,9 +122,6 @@ const makeJudge = ({ isCommitting, listHandOvers, snapshot, synced }: LocalGroup
     return origin === "other" || (origin === "earlier" && (group.kind === "share" || listed?.protocolType !== ""))
   }
 
-  const planVerdict = (group: string, { partition, topic }: GroupPosition): ControlRecord =>
-    planLocalVerdict(group, { topic, partition, cut: lastCuts.get(topic)?.version ?? 0 })
-
   /** The other direction has handed the group to this flow's source, or has found it on both clusters. Null if that is no news. */
   const applyHandOvers = ({ group: { id }, targetPositions }: ComparedGroup): Judgement | null => {
     const handOvers = listHandOvers(id)
@@ -132,7 +129,7 @@ const makeJudge = ({ isCommitting, listHandOvers, snapshot, synced }: LocalGroup
     if (news.length === 0) return null
     const positions = [...targetPositions.values()].filter(({ offset }) => offset !== NOT_STARTED)
     const own = news.some(({ isLocal }) => isLocal) ? positions.find((at) => !isSynced(id, at)) : undefined
-    const changes = own === undefined ? planAcceptance(id, positions) : [planVerdict(id, own)]
+    const changes = own === undefined ? planAcceptance(id, positions) : [planLocalVerdict(id, own)]
     return { isLocal: own !== undefined, changes: [...changes, planSeenHandOvers(id, handOvers.map((one) => one.id))] }
   }
 
@@ -149,7 +146,9 @@ const makeJudge = ({ isCommitting, listHandOvers, snapshot, synced }: LocalGroup
     if (isKnown(one)) return { isLocal: true, changes: [] }
     for (const { request } of offsets) {
       const at = targetPositions.get(partitionNameOf(request.target))
-      if (at !== undefined && isEvidence(one, request, at)) return { isLocal: true, changes: [planVerdict(id, at)] }
+      if (at !== undefined && isEvidence(one, request, at)) {
+        return { isLocal: true, changes: [planLocalVerdict(id, at)] }
+      }
     }
     return { isLocal: false, changes: findLocalVerdict(id) === undefined ? [] : [planLocalVerdict(id, null)] }
   }

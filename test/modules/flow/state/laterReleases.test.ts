@@ -41,7 +41,7 @@ it.each([
 
 it("a record that cannot be decoded hides no other of its kind, and is not deleted with them", () => {
   const unknown = ["[\"local-group\",\"later\"]", "{\"topics\":[\"orders\"]}"] as const
-  const known = planLocalVerdict("app", { topic: "orders", partition: 0, cut: 0 })
+  const known = planLocalVerdict("app", { topic: "orders", partition: 0 })
   assert.deepStrictEqual([...listStoredGroups(store(unknown, known))], ["app"])
   const left = store(unknown, known, (records) => planVerdictEnd(records, new Set(["app", "later"])))
   assert.deepStrictEqual([...left], [unknown])
