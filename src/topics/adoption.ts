@@ -40,7 +40,7 @@ import { toClusterAddress } from "../flow/findings/adminCommand.ts"
 import type { ConnectedFlow } from "./connectedFlow.ts"
 import { readIdentities } from "../flow/state/identities.ts"
 import { readHistory } from "../flow/state/topicHistory.ts"
-import { findOwnTopics } from "../flow/state/upgrade.ts"
+import { findPreexistingTopics } from "../flow/state/upgrade.ts"
 
 type BothRecords = Readonly<Record<"oppositeRecords" | "records", ControlRecords>>
 
@@ -127,7 +127,7 @@ export const makeAdoptionRule = (
 ) => {
   const writers = indexWriters(otherFlows)
   const [unread] = otherFlows.unread
-  const own = flow.reverses === undefined ? new Set<string>() : findOwnTopics(oppositeRecords)
+  const own = flow.reverses === undefined ? new Set<string>() : findPreexistingTopics(oppositeRecords)
   /** By the id of a topic on the primary: the topic on the standby that it was mirrored to or from. */
   const partners = new Map([
     ...listStoredRoutes(records).map(({ sourceId, targetId }) => [sourceId, targetId] as const),

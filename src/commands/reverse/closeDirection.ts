@@ -17,10 +17,10 @@ import { readDirections } from "../session/read/openings.ts"
 import { drain } from "../session/send/drain.ts"
 import { handOver } from "../session/send/handOver.ts"
 import type { Direction } from "../../flow/state/commandRecords.ts"
-import { planOwnTopics } from "../../flow/state/ownership.ts"
+import { planPreexistingTopics } from "../../flow/state/ownership.ts"
 import { getLastTurn, getSelectionTurn, planClosing, planSelectionMove } from "../../flow/state/directions.ts"
 import { readHistory } from "../../flow/state/topicHistory.ts"
-import { findOwnTopics } from "../../flow/state/upgrade.ts"
+import { findPreexistingTopics } from "../../flow/state/upgrade.ts"
 
 const failIfAny = (changed: ReadonlyArray<string>): Effect.Effect<void, CommandError> =>
   changed.length === 0
@@ -104,9 +104,9 @@ const planOtherClosings = (
 }
 
 /** An earlier release did not store the target's own topics at the promotion, so all that it has now count. */
-const storeMissingOwnTopics = Effect.fnUntraced(function*({ clusters: { target }, flow, sender }: Reversal) {
-  if (flow.reverses !== undefined || findOwnTopics(sender.records) !== null) return
-  yield* sender.write([planOwnTopics(sender.records, yield* target.retrying(target.allTopics))])
+const storeMissingPreexistingTopics = Effect.fnUntraced(function*({ clusters: { target }, flow, sender }: Reversal) {
+  if (flow.reverses !== undefined || findPreexistingTopics(sender.records) !== null) return
+  yield* sender.write([planPreexistingTopics(sender.records, yield* target.retrying(target.allTopics))])
 })
 
 /** `promote --topic` leaves a deleted topic without a cut. The flow's copies of it would then pass for records of clients. */
@@ -142,7 +142,7 @@ export const closeDirection: ReversalStage = Effect.fnUntraced(function*(reversa
   if (findings.some(({ severity }) => severity === "problem")) return { findings }
 
   reversal.onStep(`stopping the mirroring from "${flow.source}"`)
-  yield* storeMissingOwnTopics(reversal)
+  yield* storeMissingPreexistingTopics(reversal)
   const assertOthersUnchanged = watchTopics(plan.inventory.records, [...plan.fresh, ...plan.dropped])
   const changes = yield* sender.order(Effect.fnUntraced(function*(records, version) {
     yield* assertCutsUnchanged(records)

@@ -202,7 +202,7 @@ export const planOnlyCopy = (
 ): ControlRecord => OnlyCopyRecord.make([name], { id, causes, ends })
 
 /** Lists the topics of the target that the flow has never written. */
-export const planOwnTopics = (records: ControlRecords, onTarget: Iterable<TargetRef>): ControlRecord => {
+export const planPreexistingTopics = (records: ControlRecords, onTarget: Iterable<TargetRef>): ControlRecord => {
   const written = new Set(listStoredRoutes(records).map(({ targetId }) => targetId))
   const own = [...onTarget].filter(({ id, name }) => !written.has(id) && !name.startsWith("__"))
   return OwnTopicsRecord.make([], own.map(({ name }) => name))

@@ -100,7 +100,7 @@ export const makeEarlierCopyFilter = (records: ControlRecords): (target: TargetR
  * The topics that the target had before the failover, and that the flow had never written. Null if an earlier release has promoted the
  * flow without storing them, so that any topic may be one.
  */
-export const findOwnTopics = (records: ControlRecords): ReadonlySet<string> | null => {
+export const findPreexistingTopics = (records: ControlRecords): ReadonlySet<string> | null => {
   const names = OwnTopicsRecord.get(records, [])
   return names === undefined ? null : new Set(names)
 }

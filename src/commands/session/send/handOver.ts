@@ -13,7 +13,6 @@ import { planStates } from "../../../flow/state/flowCommands.ts"
 import { CommandError, type CommandSender } from "../../../flow/commands/sender.ts"
 import type { ControlRecords } from "../../../flow/control/recordKind.ts"
 import { aboutFlow, makeFinding } from "../../../flow/findings/finding.ts"
-import { storeOwnTopics } from "../../../topics/ownTopics.ts"
 import { makeFileFilter } from "../../../topics/naming.ts"
 import { ledgerViewOf } from "../../../txn/ledger/positions.ts"
 import { listTopics } from "../../../util/plural.ts"
@@ -29,6 +28,8 @@ import type { WireError } from "../../../kafka/wire/errors.ts"
 import { poll } from "../../../kafka/wire/poll.ts"
 import { listStoredTopics, type StoredTopic } from "../../../flow/state/identities.ts"
 import { readHistory } from "../../../flow/state/topicHistory.ts"
+import { hasSelection } from "../../../flow/state/directions.ts"
+import { planPreexistingTopics } from "../../../flow/state/ownership.ts"
 
 const DECISION_TIMEOUT_MS = 90_000
 const POLL_MS = 200
@@ -87,13 +88,21 @@ export interface HandOverOptions {
 /** By topic: the version of the command that has promoted it. */
 type PromotionVersions = ReadonlyMap<string, number | undefined>
 
+/**
+ * The reverse flow must not adopt the topics that the target had before the failover. Only the first promotion of a failover stores
+ * them, because after it the clients create topics.
+ */
+const storePreexistingTopics = Effect.fnUntraced(function*({ flow, reader: { target }, sender }: SendContext) {
+  if (flow.reverses !== undefined || flow.replicationPolicy !== "identity") return
+  if (!hasSelection(flow, sender.records) || readHistory(sender.records).promotions.size > 0) return
+  yield* sender.write([planPreexistingTopics(sender.records, yield* target.retrying(target.allTopics))])
+})
+
 const storeStates = Effect.fnUntraced(
-  function*(
-    { config, flow, onStep, reader: { target }, sender }: SendContext,
-    { beforeStoring, isWholeFlow, topics }: HandOverOptions
-  ) {
+  function*(context: SendContext, { beforeStoring, isWholeFlow, topics }: HandOverOptions) {
+    const { config, flow, onStep, sender } = context
     onStep("storing the state")
-    yield* storeOwnTopics(target, flow, sender)
+    yield* storePreexistingTopics(context)
     const isInFile = makeFileFilter(config, flow)
     const changes = yield* sender.order((records, version) => {
       const unselected = listStoredTopics(flow, records).map(({ source }) => source).filter((one) => !isInFile(one))

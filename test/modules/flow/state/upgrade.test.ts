@@ -2,7 +2,12 @@
 import { assert, describe, it } from "vitest"
 import { findVersion, proposeVersion } from "../../../../src/flow/control/orderedRecords.ts"
 import { PauseRecord } from "../../../../src/flow/state/commandRecords.ts"
-import { indexOwnership, OWNED, planCreatedTarget, planOwnTopics } from "../../../../src/flow/state/ownership.ts"
+import {
+  indexOwnership,
+  OWNED,
+  planCreatedTarget,
+  planPreexistingTopics
+} from "../../../../src/flow/state/ownership.ts"
 import { planCheckedOffsets } from "../../../../src/flow/state/repair.ts"
 import { planRaises, readRetentions } from "../../../../src/flow/state/retentions.ts"
 import { planPairing, planTargetPeriods } from "../../../../src/flow/state/routes.ts"
@@ -10,7 +15,7 @@ import {
   acceptsGroup,
   ExpiredEndsRecord,
   findEarlierPauses,
-  findOwnTopics,
+  findPreexistingTopics,
   findUnsharedEnds,
   indexTargetPeriods,
   listReplayHistory,
@@ -74,10 +79,10 @@ it("a target topic's name alone proves ownership only while nothing else is stor
 })
 
 it("the target's own topics are unknown, and not none, if no promotion has stored them", () => {
-  assert.isNull(findOwnTopics(store()))
+  assert.isNull(findPreexistingTopics(store()))
   const onTarget = [COPY, { name: "local", id: "local-1" }, { name: "__consumer_offsets", id: "internal" }]
-  const records = store(planPairing(ROUTE), (before) => planOwnTopics(before, onTarget))
-  assert.deepStrictEqual(findOwnTopics(records), new Set(["local"]))
+  const records = store(planPairing(ROUTE), (before) => planPreexistingTopics(before, onTarget))
+  assert.deepStrictEqual(findPreexistingTopics(records), new Set(["local"]))
 })
 
 it("a raise of a retention without bounds counts until a sync has bounded it", () => {
