@@ -105,7 +105,8 @@ export const makeCompaction = (options: CompactionOptions): Effect.Effect<Readon
       const rejection = yield* archiveOldRuns(map, { budget, asOf, write, positionsOf: options.indexPositions() })
       if (rejection !== null) found.push(makeTaskFailure(flow, describeRejection(rejection)))
     })
-    const report = (what: string) => ({ message }: WireError) => Effect.sync(() => found.push(makeTaskFailure(flow, `${what}: ${message}`)))
+    const report = (what: string) => ({ message }: WireError) =>
+      Effect.sync(() => found.push(makeTaskFailure(flow, `${what}: ${message}`)))
     yield* Effect.catch(topic.compact(prune), report("the offset-map topic cannot be compacted and keeps growing"))
     const unneededBelow = Math.min(linked.end, findLinkedOffsets(topic.map, starts.target).first)
     if (unneededBelow > linked.first) {

@@ -28,7 +28,6 @@ import {
   describeForLog,
   type Finding,
   makeFinding,
-  NEXT_STEP,
   type Remedy
 } from "../flow/findings/finding.ts"
 import type { JudgedFinding } from "../flow/findings/policy.ts"
@@ -52,6 +51,7 @@ import { isDenied } from "../kafka/wire/denied.ts"
 import { NO_SHARE_GROUPS } from "../share/errors.ts"
 import type { ConnectedFlow } from "../topics/connectedFlow.ts"
 import { listInternalTopics } from "../offsets/internalTopics.ts"
+import { toSteps } from "../flow/findings/remedy.ts"
 
 const allow = (
   { principal }: Cluster,
@@ -71,10 +71,7 @@ const allow = (
 const adviseGrants = (cluster: Cluster, acls: ReadonlyArray<Acl>): ReadonlyArray<Remedy> => {
   const isUnnamed = acls.some(({ principal }) => principal === UNKNOWN_PRINCIPAL)
   const text = `To grant the ACLs${isUnnamed ? `, with the mirror's principal in place of ${UNKNOWN_PRINCIPAL}` : ""}`
-  return makeAclCommands(cluster.address, "add", acls).map((command, n) => ({
-    text: n === 0 ? text : NEXT_STEP,
-    command
-  }))
+  return toSteps(text, makeAclCommands(cluster.address, "add", acls))
 }
 
 /** All that the flow needs to keep its state on the target, so that one grant does not lead to the next refusal. */

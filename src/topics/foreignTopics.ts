@@ -4,7 +4,7 @@ import { isFailoverRuledOut } from "../config/purpose.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
 import { makeAdminCommand, makeGroupCommand, toClusterAddress } from "../flow/findings/adminCommand.ts"
 import { makeCommand } from "../flow/findings/commandText.ts"
-import { aboutFlow, aboutTopic, type Finding, makeFinding, NEXT_STEP, type Remedy } from "../flow/findings/finding.ts"
+import { aboutFlow, aboutTopic, type Finding, makeFinding, type Remedy, thenRun } from "../flow/findings/finding.ts"
 import { inOrder } from "../flow/findings/remedy.ts"
 import { listTopics } from "../util/plural.ts"
 import type { ForeignTopic, TargetClaims } from "./claimTargets.ts"
@@ -87,10 +87,7 @@ const adviseNewCopy = (config: ResolvedConfig, flow: ResolvedFlow, same: SameUse
       text: `To replace the copy, first save the records that "${source}" no longer has, and stop the flow. After that`,
       command: makeGroupCommand(groupProtocol.value, toClusterAddress(config, source), reset)
     },
-    {
-      text: NEXT_STEP,
-      command: makeAdminCommand("kafka-topics.sh", toClusterAddress(config, target), { delete: true, topic: copies })
-    },
+    thenRun(makeAdminCommand("kafka-topics.sh", toClusterAddress(config, target), { delete: true, topic: copies })),
     { text: "Start the flow again. The copy's readers get every record again" }
   )
 }

@@ -1,6 +1,6 @@
 /** The end of every history: the faults stop, and the operator follows the printed advice until every topic has caught up. */
 import { Deferred, Effect } from "effect"
-import { describeFinding, NEXT_STEP, type Remedy } from "../../src/flow/findings/finding.ts"
+import { describeFinding, isBareStep, type Remedy } from "../../src/flow/findings/finding.ts"
 import { deleteTopic, endTransactions, followReports, produce, stopConsumers } from "./applications.ts"
 import { runCommand } from "./operator.ts"
 import { judgeUnreportedLosses } from "./oracle/losses.ts"
@@ -141,8 +141,8 @@ const readAdvice = Effect.fnUntraced(function*(world: World) {
   if (!lines.some(refersToCheck)) return lines
   const { flows } = (yield* runCommand(world, ["check"])).command
   const findings = flows.flatMap(({ findingDetails = [], runFindings = [] }) => [...runFindings, ...findingDetails])
-  const standsAlone = ({ command, text }: Remedy): boolean =>
-    text !== NEXT_STEP && (command === undefined || command[1] === "replay")
+  const standsAlone = (step: Remedy): boolean =>
+    !isBareStep(step) && (step.command === undefined || step.command[1] === "replay")
   const expand = (line: string): ReadonlyArray<string> =>
     findings.filter(({ message }) => line.includes(message))
       .map(({ message, remedies }) => describeFinding({ message, remedies: remedies.filter(standsAlone) }))

@@ -6,8 +6,8 @@ import { Effect } from "effect"
 import type { ResolvedFlow } from "../../config/types.ts"
 import { makeAdminCommand, makeGroupCommand } from "../../flow/findings/adminCommand.ts"
 import type { ControlRecords } from "../../flow/control/recordKind.ts"
-import { aboutFlow, aboutGroup, type Finding, makeFinding, NEXT_STEP } from "../../flow/findings/finding.ts"
-import { inOrder } from "../../flow/findings/remedy.ts"
+import { aboutFlow, aboutGroup, type Finding, makeFinding } from "../../flow/findings/finding.ts"
+import { inOrder, toSteps } from "../../flow/findings/remedy.ts"
 import { describeGroupConfigs, GROUP_OVERRIDE, valuesOf } from "../../kafka/admin/describeConfigs.ts"
 import type { Group } from "../../kafka/admin/groups.ts"
 import type { Cluster } from "../../kafka/wire/cluster.ts"
@@ -132,25 +132,25 @@ const reportPurged = (
   const what = `${pluralize(records, "record")} of ${listFirst(offsets.map(partitionNameOf))}`
   const message =
     `group ${group} would read ${what} on "${target}" that "${source}" has deleted before the group read them`
-  const steps = offsets.map(({ deletedUnread, kind, targetPartition, targetTopic }, n) => ({
-    text: n === 0 ? `To move it past them while it has no members on "${target}"` : NEXT_STEP,
-    command: makeGroupCommand(kind, address, {
+  const resets = offsets.map(({ deletedUnread, kind, targetPartition, targetTopic }) =>
+    makeGroupCommand(kind, address, {
       "reset-offsets": true,
       group,
       topic: `${targetTopic}:${targetPartition}`,
       "to-offset": deletedUnread.targetOffset,
       execute: true
     })
-  }))
+  )
+  const move = toSteps(`To move it past them while it has no members on "${target}"`, resets)
   const truncated = offsets.filter((offset) => mayPrecedeLostRecords(truncations, offset)).map(partitionNameOf)
   if (truncated.length === 0) {
-    return makeFinding("group-reads-deleted", aboutGroup(group), message, { records, remedies: inOrder(...steps) })
+    return makeFinding("group-reads-deleted", aboutGroup(group), message, { records, remedies: move })
   }
   // The warning is part of the message, because a forced promotion repeats only the remedies that have a command.
   const where = listFirst(truncated)
   const warning =
     `Moving it may also skip the records that "${source}" has lost in the truncation of ${where}, which only "${target}" has`
-  const remedies = [{ text: "Leave the group where it is if it needs the lost records" }, ...inOrder(...steps)]
+  const remedies = [{ text: "Leave the group where it is if it needs the lost records" }, ...move]
   return makeFinding("group-reads-deleted", aboutGroup(group), `${message}. ${warning}`, { records, remedies })
 }
 

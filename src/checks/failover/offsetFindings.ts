@@ -9,15 +9,8 @@ import type { ResolvedFlow } from "../../config/types.ts"
 import { makeGroupCommand } from "../../flow/findings/adminCommand.ts"
 import { type CommandWords, makeCommand } from "../../flow/findings/commandText.ts"
 import type { ControlRecords } from "../../flow/control/recordKind.ts"
-import {
-  aboutGroup,
-  type Finding,
-  IF_INTENDED,
-  makeFinding,
-  NEXT_STEP,
-  type Remedy
-} from "../../flow/findings/finding.ts"
-import { inOrder } from "../../flow/findings/remedy.ts"
+import { aboutGroup, type Finding, IF_INTENDED, makeFinding, type Remedy } from "../../flow/findings/finding.ts"
+import { inOrder, toSteps } from "../../flow/findings/remedy.ts"
 import { IN_FLIGHT } from "../../offsets/bounds.ts"
 import type { AssessedOffset } from "../../sync/groups/groupPass.ts"
 import type { GroupExcuse } from "../../sync/groups/missedRecords.ts"
@@ -323,17 +316,16 @@ const findLost: OffsetRule = ({ file, flow, targetAddress }, group, offsets) => 
   )
   const reset =
     `To let the group itself read them on "${flow.target}", promote with --allow unread-before-start, and before it starts`
-  const resets = passing.map(({ firstLost, kind, targetPartition, targetTopic }, n) => ({
-    text: n === 0 ? reset : NEXT_STEP,
-    command: makeGroupCommand(kind, targetAddress, {
+  const resets = passing.map(({ firstLost, kind, targetPartition, targetTopic }) =>
+    makeGroupCommand(kind, targetAddress, {
       "reset-offsets": true,
       group,
       topic: `${targetTopic}:${targetPartition}`,
       "to-offset": firstLost,
       execute: true
     })
-  }))
-  const remedies = [...goOn, ...inOrder(...resets)]
+  )
+  const remedies = [...goOn, ...toSteps(reset, resets)]
   return [makeFinding("unread-before-start", aboutGroup(group), message, { records, remedies })]
 }
 

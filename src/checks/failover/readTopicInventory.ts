@@ -11,7 +11,7 @@ import { knownOr } from "../../flow/findings/observed.ts"
 import { isHeartbeatTopic } from "../../flow/heartbeatTopics.ts"
 import { readCommands } from "../../flow/state/flowCommands.ts"
 import { indexOwnership, isWritable } from "../../flow/state/ownership.ts"
-import { findOwnTopics } from "../../flow/state/upgrade.ts"
+import { findPreexistingTopics } from "../../flow/state/upgrade.ts"
 import { findTopics } from "../../kafka/admin/findTopics.ts"
 import type { Cluster, TopicMetadata } from "../../kafka/wire/cluster.ts"
 import { findHiddenTopics } from "../../progress/lag/hiddenTopics.ts"
@@ -48,7 +48,7 @@ const listParallelFlows = ({ config, flow }: FlowReader) =>
 const selectOwnTopics = Effect.fnUntraced(function*({ flow }: FlowReader, source: Cluster, names: ReadonlySet<string>) {
   if (flow.reverses === undefined || names.size === 0) return new Set<string>()
   const records = knownOr(yield* readOppositeRecords(flow, source), new Map<string, string>())
-  return names.intersection(findOwnTopics(records) ?? new Set<string>())
+  return names.intersection(findPreexistingTopics(records) ?? new Set<string>())
 })
 
 const readSource = Effect.fnUntraced(function*(reader: FlowReader, clusters: FlowClusters, records: ControlRecords) {

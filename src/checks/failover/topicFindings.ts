@@ -1,21 +1,14 @@
 /** The findings about topics that the target lacks, or has otherwise than the source. Pure. */
 import { offsetModeOf } from "../../config/offsetMode.ts"
 import { makeCommand, makeFullReplay } from "../../flow/findings/commandText.ts"
-import {
-  aboutFlow,
-  aboutTopic,
-  type Finding,
-  makeFinding,
-  NEXT_STEP,
-  type Remedy
-} from "../../flow/findings/finding.ts"
+import { aboutFlow, aboutTopic, type Finding, makeFinding, type Remedy } from "../../flow/findings/finding.ts"
 import { canRefill, isRefilled } from "../../topics/refillGate.ts"
 import { describeWithheld } from "../../topics/withheldTopics.ts"
 import { findApplicationHeartbeats } from "./heartbeatTopics.ts"
 import { isInScope } from "./scope.ts"
 import { type FailoverSnapshot, listUsedTopics, type TopicSnapshot } from "./snapshot.ts"
 import type { FlowTopic } from "./topicInventory.ts"
-import { inOrder } from "../../flow/findings/remedy.ts"
+import { inOrder, toSteps } from "../../flow/findings/remedy.ts"
 import { reportHiddenTopic } from "../../progress/lag/hiddenTopics.ts"
 
 const adviseOnMissing = (
@@ -31,10 +24,7 @@ const adviseOnMissing = (
     if (!isStored || offsetModeOf(flow).resumesFromTarget || isRefilled(flow, records, topic)) {
       return [{ text: "To mirror it", command }]
     }
-    return inOrder(
-      { text: "To mirror it again", command: makeFullReplay(file, flow.name, source) },
-      { text: NEXT_STEP, command }
-    )
+    return toSteps("To mirror it again", [makeFullReplay(file, flow.name, source), command])
   }
   const run = { text: `Run the flow, which creates it${isStored ? " again" : ""}, and fix what its status reports` }
   return isStored && canRefill(flow, records, topic) && !isRefilled(flow, records, topic)

@@ -26,8 +26,8 @@ import type { Facts, FlowEnds } from "./facts.ts"
 import type { Guard, GuardResult } from "./guard.ts"
 import { checkHasHadRecords, type HasHadRecords } from "../../kafka/admin/hasHadRecords.ts"
 import { type MirroredOffsets, readMirroredOffsets } from "./mirroredOffsets.ts"
-import { aboutFlow, type Finding, makeFinding, NEXT_STEP } from "../../flow/findings/finding.ts"
-import { inOrder } from "../../flow/findings/remedy.ts"
+import { aboutFlow, type Finding, makeFinding } from "../../flow/findings/finding.ts"
+import { toSteps } from "../../flow/findings/remedy.ts"
 import { makeFullReplay } from "../../flow/findings/commandText.ts"
 import { planTargetPeriods } from "../../flow/state/routes.ts"
 import { indexTargetPeriods } from "../../flow/state/upgrade.ts"
@@ -247,18 +247,18 @@ export class RenameDetector {
       (more > 0 ? ` and ${pluralize(more, "more topic")}` : "")
     const message =
       `target topic names have changed, and the new topics lack the records that were mirrored to the old ones: ${names}`
-    const replays = listed.map(({ topic }, n) => ({
-      text: n === 0 ? "To mirror everything to the new topics, and duplicate the records that they have" : NEXT_STEP,
-      command: makeFullReplay(
+    const replays = listed.map(({ topic }) =>
+      makeFullReplay(
         config.path,
         flow.name,
         topic.source,
         findLastGeneration(this.#records, listSourcePartitions(topic))
       )
-    }))
+    )
+    const goal = "To mirror everything to the new topics, and duplicate the records that they have"
     const remedies = flow.onTargetRenamed === "continue"
       ? [{ text: "on.target.renamed accepts it" }]
-      : [{ text: "Restore the old names, or set on.target.renamed: continue" }, ...inOrder(...replays)]
+      : [{ text: "Restore the old names, or set on.target.renamed: continue" }, ...toSteps(goal, replays)]
     return [makeFinding("copy-incomplete", aboutFlow(flow.name), message, { remedies })]
   }
 

@@ -7,11 +7,11 @@ import { isFailoverRuledOut } from "../../config/purpose.ts"
 import { type ConfigValues, type TopicConfigResult, valuesOf } from "../../kafka/admin/describeConfigs.ts"
 import { ADVISORY, type Guard } from "./guard.ts"
 import { predictTargetConfigs } from "../../topics/predictConfigs.ts"
-import { aboutFlow, type Finding, makeFinding, NEXT_STEP } from "../../flow/findings/finding.ts"
+import { aboutFlow, type Finding, makeFinding } from "../../flow/findings/finding.ts"
 import { makeBrokerConfigCommand, makeTopicConfigCommand, toClusterAddress } from "../../flow/findings/adminCommand.ts"
 import type { ClusterAddress } from "../../kafka/wire/clusterAddress.ts"
 import { LAST_REFRESH, makePermission } from "../../topics/permission.ts"
-import { inOrder } from "../../flow/findings/remedy.ts"
+import { toSteps } from "../../flow/findings/remedy.ts"
 import { listTopics } from "../../util/plural.ts"
 import { isRerouted } from "../../mirror/transforms/routed.ts"
 import { APPEND_TIME, CREATE_TIME, makeConfigRules, TIMESTAMP_TYPE } from "../../topics/configs.ts"
@@ -93,14 +93,13 @@ const findBothAppending = (
   if (names.length === 0 || flow.opensTopics !== undefined) return []
   const address = toClusterAddress(config, flow.target)
   const goal = `To keep the timestamps${isFailoverRuledOut(flow) ? "" : ` until promote sets ${APPEND_TIME} again`}`
-  const steps = [...new Set(names)].map((name, n) => ({
-    text: n === 0 ? goal : NEXT_STEP,
-    command: makeTopicConfigCommand(address, name, TIMESTAMP_TYPE, CREATE_TIME)
-  }))
+  const commands = [...new Set(names)].map((name) => makeTopicConfigCommand(address, name, TIMESTAMP_TYPE, CREATE_TIME))
   const message = `"${flow.target}" overwrites the timestamps of the copies in ${
     listTopics(names)
   }: ${TIMESTAMP_TYPE} is ${APPEND_TIME} there too`
-  const remedies = [...inOrder(...steps), { text: `To accept that, list ${TIMESTAMP_TYPE} in topic.settings.pinned` }]
+  const remedies = [...toSteps(goal, commands), {
+    text: `To accept that, list ${TIMESTAMP_TYPE} in topic.settings.pinned`
+  }]
   return [makeFinding("timestamps-not-kept", aboutFlow(flow.name), message, { remedies })]
 }
 

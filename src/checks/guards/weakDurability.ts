@@ -14,8 +14,8 @@ import { ADVISORY, type Guard } from "./guard.ts"
 import { orIfDenied } from "../../kafka/wire/denied.ts"
 import { findTopics } from "../../kafka/admin/findTopics.ts"
 import { offsetModeOf } from "../../config/offsetMode.ts"
-import { aboutFlow, type Finding, makeFinding, NEXT_STEP, type Remedy } from "../../flow/findings/finding.ts"
-import { inOrder } from "../../flow/findings/remedy.ts"
+import { aboutFlow, type Finding, makeFinding, type Remedy } from "../../flow/findings/finding.ts"
+import { toSteps } from "../../flow/findings/remedy.ts"
 import { makeAdminCommand, toClusterAddress } from "../../flow/findings/adminCommand.ts"
 import type { ClusterAddress } from "../../kafka/wire/clusterAddress.ts"
 
@@ -87,7 +87,7 @@ const findTooFewReplicas = (
   })
   return {
     problem: `it has ${pluralize(fewest, "replica")} instead of ${wanted}${part}`,
-    remedies: inOrder({ text: TO_REPAIR, command: writePlan }, { text: NEXT_STEP, command: reassign })
+    remedies: toSteps(TO_REPAIR, [writePlan, reassign])
   }
 }
 

@@ -91,15 +91,20 @@ export const nameSubject = ({ partition, subject }: Pick<Finding, "partition" | 
   return partition === undefined ? subject.name : partitionName(subject.name, partition)
 }
 
-/** The text of a step that needs no explanation. In the findings that 0.3.0 has stored, only this marks a further step. */
-export const NEXT_STEP = "After that"
-
 /** Begins the remedy for a deliberate act that looks like an accident. */
 export const IF_INTENDED = "If this was intended"
 
+/** In `--json` and in the stored findings, every step has a text, and this one marks a step that has nothing to explain. */
+const BARE_STEP = "After that"
+
+/** A further step of a remedy that is only a command. */
+export const thenRun = (command: CommandWords): Remedy => ({ text: BARE_STEP, command, continues: true })
+
+export const isBareStep = (step: Remedy | undefined): boolean => step?.text === BARE_STEP
+
 /** Whether step `n` is just one more command. */
 export const followsCommand = (steps: ReadonlyArray<Remedy>, n: number): boolean =>
-  steps[n]?.text === NEXT_STEP && steps[n - 1]?.command !== undefined
+  isBareStep(steps[n]) && steps[n - 1]?.command !== undefined
 
 const appendRemedy = ({ command, text }: Remedy, n: number, all: ReadonlyArray<Remedy>): string => {
   if (command === undefined) return `. ${text}`

@@ -3,7 +3,15 @@ import type { AdviceStatus, RemedyLine } from "../../metrics/failoverStatus.ts"
 import { escapeControls } from "../../util/escapeControls.ts"
 import { findSettingsFile } from "./adminCommand.ts"
 import { type CommandWords, formatWords } from "./commandText.ts"
-import { type Advice, describeFinding, type Finding, followsCommand, NEXT_STEP, type Remedy } from "./finding.ts"
+import {
+  type Advice,
+  describeFinding,
+  type Finding,
+  followsCommand,
+  isBareStep,
+  type Remedy,
+  thenRun
+} from "./finding.ts"
 
 /** Makes one remedy of several steps. */
 export const inOrder = (...steps: ReadonlyArray<Remedy>): ReadonlyArray<Remedy> =>
@@ -11,14 +19,14 @@ export const inOrder = (...steps: ReadonlyArray<Remedy>): ReadonlyArray<Remedy> 
 
 /** One remedy that takes several commands. */
 export const toSteps = (text: string, commands: ReadonlyArray<CommandWords>): ReadonlyArray<Remedy> =>
-  inOrder(...commands.map((command, n) => ({ text: n === 0 ? text : NEXT_STEP, command })))
+  commands.map((command, n) => n === 0 ? { text, command } : thenRun(command))
 
-/** The steps of each alternative. */
+/** The steps of each alternative. The findings that 0.3.0 has stored lack `continues`. */
 export const listAlternatives = (remedies: ReadonlyArray<Remedy>): ReadonlyArray<ReadonlyArray<Remedy>> => {
   const alternatives: Array<Array<Remedy>> = []
   for (const step of remedies) {
     const current = alternatives.at(-1)
-    if (current !== undefined && (step.continues ?? step.text === NEXT_STEP)) current.push(step)
+    if (current !== undefined && (step.continues ?? isBareStep(step))) current.push(step)
     else alternatives.push([step])
   }
   return alternatives

@@ -16,7 +16,7 @@ import { findPassedOver, listCutsWithRecords } from "../../flow/state/cuts.ts"
 import { findOpenings } from "../../flow/state/directions.ts"
 import { readCommands, readMovedGroups } from "../../flow/state/flowCommands.ts"
 import type { ControlRecords } from "../../flow/control/recordKind.ts"
-import { type Finding, IF_INTENDED, NEXT_STEP, type Remedy } from "../../flow/findings/finding.ts"
+import { type Finding, IF_INTENDED, type Remedy, thenRun } from "../../flow/findings/finding.ts"
 import { inOrder } from "../../flow/findings/remedy.ts"
 import { findTopics } from "../../kafka/admin/findTopics.ts"
 import { listReachableStartOffsets } from "../../kafka/admin/listOffsets.ts"
@@ -102,14 +102,14 @@ const listSteps = (
   irreplaceable: ReadonlyArray<string>
 ): ReadonlyArray<Remedy> => {
   const options = { flow: flow.name, topic: topic.source }
-  const resume = { text: NEXT_STEP, command: makeCommand("resume", path, options) }
+  const resume = thenRun(makeCommand("resume", path, options))
   const condition = `While "${flow.source}" is up${isFailoverRuledOut(flow) ? "" : " and the topic is not promoted"}`
   const loss = irreplaceable.length === 0
     ? `It gets back only what "${flow.source}" has`
     : `That loses any ${irreplaceable.join(", and any ")}, so first save those that you need`
   const deletion = `${condition}, delete ${topic.target} on "${flow.target}"`
   if (!canRefill(flow, records, topic)) {
-    const replay = { text: NEXT_STEP, command: makeFullReplay(path, flow.name, topic.source) }
+    const replay = thenRun(makeFullReplay(path, flow.name, topic.source))
     return [
       { text: goal, command: makeCommand("pause", path, options) },
       { text: `${deletion}. ${loss}` },

@@ -22,7 +22,15 @@ import { listBlocks, planBlocks } from "./writeBlocks.ts"
 import type { WithCommands } from "../../flow/commands/follower.ts"
 import type { ControlRecords } from "../../flow/control/recordKind.ts"
 import { toClusterAddress } from "../../flow/findings/adminCommand.ts"
-import { aboutFlow, describeFinding, type Finding, makeFinding, makeFindings, makeTaskFailure, makeTaskNote } from "../../flow/findings/finding.ts"
+import {
+  aboutFlow,
+  describeFinding,
+  type Finding,
+  makeFinding,
+  makeFindings,
+  makeTaskFailure,
+  makeTaskNote
+} from "../../flow/findings/finding.ts"
 import { listUnanswered, mayArrive } from "../../flow/control/unansweredRequests.ts"
 
 export interface AclSyncOptions extends AclContext {

@@ -7,7 +7,15 @@ import { makeCommand } from "../../flow/findings/commandText.ts"
 import type { TaskReport } from "../../flow/control/tasks.ts"
 import { IN_FLIGHT } from "../../offsets/bounds.ts"
 import { type GroupOffset, isHeldByUnmirrored } from "./groupOffset.ts"
-import { aboutFlow, aboutGroup, aboutTopic, findCause, type Finding, makeFinding, makeTaskNote } from "../../flow/findings/finding.ts"
+import {
+  aboutFlow,
+  aboutGroup,
+  aboutTopic,
+  findCause,
+  type Finding,
+  makeFinding,
+  makeTaskNote
+} from "../../flow/findings/finding.ts"
 
 const STATE_TEXT: Readonly<Record<string, string>> = {
   active: "is left unchanged on the target",
@@ -53,7 +61,9 @@ export const describeGroupStates = (
 /** One message for all groups: a principal with DESCRIBE on the cluster can list every group. */
 const noteDeniedGroups = ({ name, source }: ResolvedFlow, rows: ReadonlyArray<GroupOffset>): ReadonlyArray<Finding> => {
   const groups = rows.filter(({ closed }) => closed).map(({ group }) => group)
-  const message = `groups are not synced because the principal may not DESCRIBE them on "${source}": ${listFirst(groups)}`
+  const message = `groups are not synced because the principal may not DESCRIBE them on "${source}": ${
+    listFirst(groups)
+  }`
   return groups.length === 0 ? [] : [makeTaskNote(name, message)]
 }
 

@@ -5,7 +5,13 @@ import { readEmittedConfigs } from "../../topics/emittedTopics.ts"
 import type { Cluster } from "../../kafka/wire/cluster.ts"
 import type { GroupOffset } from "../groups/groupOffset.ts"
 import { checkpointRecord, heartbeatRecord, type EmittedRecord, type OffsetSync, offsetSyncRecord } from "./formats.ts"
-import { type ControlTask, mergeReports, NOTHING_TO_REPORT, reportFailure, type TaskReport } from "../../flow/control/tasks.ts"
+import {
+  type ControlTask,
+  mergeReports,
+  NOTHING_TO_REPORT,
+  reportFailure,
+  type TaskReport
+} from "../../flow/control/tasks.ts"
 import { checkpointsTopic, offsetSyncsTopic } from "../../topics/naming.ts"
 import { HEARTBEATS } from "../../flow/heartbeatTopics.ts"
 import { partitionIndexes, type TopicPartition } from "../../kafka/wire/partitionName.ts"

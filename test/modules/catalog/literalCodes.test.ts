@@ -50,5 +50,9 @@ it(`src compares a literal finding code at most ${MAX_COMPARISONS} times`, () =>
     listComparisons(readFileSync(join(projectRoot, file), "utf8")).map((code) => `${file}: ${code}`)
   )
   assert.isAbove(files.length, 100)
-  assert.isAtMost(found.length, MAX_COMPARISONS, `give codes that are treated alike a trait in src/catalog/definition.ts:\n${found.join("\n")}\n`)
+  assert.isAtMost(
+    found.length,
+    MAX_COMPARISONS,
+    `give codes that are treated alike a trait in src/catalog/definition.ts:\n${found.join("\n")}\n`
+  )
 })

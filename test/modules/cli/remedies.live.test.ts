@@ -7,7 +7,7 @@ import { basename, join } from "node:path"
 import { renderFindings } from "../../../src/cli/findingLines.ts"
 import { makeAdminCommand } from "../../../src/flow/findings/adminCommand.ts"
 import { FINDING_CODES, type FindingCode } from "../../../src/catalog/catalog.ts"
-import { aboutGroup, describeForLog, makeFinding, NEXT_STEP, type Remedy } from "../../../src/flow/findings/finding.ts"
+import { aboutGroup, describeForLog, makeFinding, type Remedy, thenRun } from "../../../src/flow/findings/finding.ts"
 import { inOrder, listAlternatives } from "../../../src/flow/findings/remedy.ts"
 import { judgeFindings } from "../../../src/flow/findings/policy.ts"
 import { escapeControls, escapeStrings } from "../../../src/util/escapeControls.ts"
@@ -23,7 +23,7 @@ const render = (code: FindingCode, remedies: ReadonlyArray<Remedy>, name = "app"
 }
 
 const WEST = { alias: "west", bootstrap: "west-1:9093", isPlaintext: false }
-const REMOVE = inOrder({ text: "To remove it", command: ["tool", "a"] }, { text: NEXT_STEP, command: ["tool", "b"] })
+const REMOVE = inOrder({ text: "To remove it", command: ["tool", "a"] }, thenRun(["tool", "b"]))
 const RESTORE = { text: "To restore it", command: makeAdminCommand("kafka-acls.sh", WEST, { add: true }) }
 
 describe("remedies", () => {

@@ -129,7 +129,9 @@ describe("a compaction", () => {
     "waits for an unavailable history topic, but not forever",
     inWorld(function*({ compact, leader, state }) {
       state.write = () => Effect.fail(new ProtocolError({ what: "no leader" }))
-      for (let n = 0; n < 30; n++) assert.match((yield* compact).map(describeFinding).join(), /keeps growing: .*no leader/)
+      for (let n = 0; n < 30; n++) {
+        assert.match((yield* compact).map(describeFinding).join(), /keeps growing: .*no leader/)
+      }
       assert.strictEqual(yield* translate(leader, 1), "2")
       assert.match((yield* compact).map(describeFinding).join(), /history cannot be stored: .*no leader/)
       assert.strictEqual(yield* translate(leader, 1), "0?")

@@ -5,7 +5,7 @@ import { Data, Effect, Logger, Schema } from "effect"
 import { inspect } from "node:util"
 import { NO_FILE, withRemedyPath } from "../../../src/config/noFile.ts"
 import { makeCommand } from "../../../src/flow/findings/commandText.ts"
-import { describeFinding, NEXT_STEP } from "../../../src/flow/findings/finding.ts"
+import { describeFinding } from "../../../src/flow/findings/finding.ts"
 import * as library from "../../../src/index.ts"
 import { prometheusText } from "../../../src/metrics/text.ts"
 import { minimal, type Plain } from "../../kit/configFile.ts"
@@ -215,7 +215,7 @@ describe("a program without a file", () => {
   it("gets the steps of a remedy as separate calls", () => {
     const step = (text: string, command: string) => ({ text, command: makeCommand(command, NO_FILE, { flow: "a->b" }) })
     assert.strictEqual(
-      describeFinding({ message: "stopped", remedies: [step("To go on", "pause"), step(NEXT_STEP, "resume")] }),
+      describeFinding({ message: "stopped", remedies: [step("To go on", "pause"), step("After that", "resume")] }),
       `stopped. To go on, run executeCommand(config, ["pause", "--flow", "a->b"]). ` +
         `After that, run executeCommand(config, ["resume", "--flow", "a->b"])`
     )

@@ -45,9 +45,7 @@ it.effect("a pass that hangs makes its task overdue, and is abandoned for a new 
   Effect.gen(function*() {
     const state = makeFlowState()
     let passes = 0
-    const pass = Effect.suspend(() =>
-      ++passes === 2 ? Effect.never : Effect.succeed({ changed: 0, findings: [] })
-    )
+    const pass = Effect.suspend(() => ++passes === 2 ? Effect.never : Effect.succeed({ changed: 0, findings: [] }))
     const ports = { state, changed: new Signal(), onPass: () => undefined }
     yield* Effect.forkChild(runTasks([{ name: "groups", intervalMs: 5_000, pass }], ports), { startImmediately: true })
     for (const [atMs, isOverdue] of [[44_000, false], [46_000, true], [600_000, true], [700_000, false]] as const) {
