@@ -17,7 +17,7 @@ const Remedies = Schema.Array(Schema.Struct({
 const RemedyLine = Schema.Struct({ kind: Schema.Literals(["text", "command"]), text: Schema.String })
 export type RemedyLine = typeof RemedyLine.Type
 
-/** A finding's code, its message, and its remedies as they are shown. A service of release 0.12.0 omits some codes. */
+/** A finding's code, its message, and its remedies as they are shown. Advice that is no finding has no code. */
 export const AdviceStatus = Schema.Struct({
   code: Schema.optionalKey(Schema.String),
   message: Schema.String,

@@ -5,7 +5,7 @@ import { AdviceStatus, FindingStatus } from "./failoverStatus.ts"
 export const CauseStatus = Schema.Struct({
   /** The code of the finding that gives the headline. A service of release 0.12.0 sends none. */
   code: Schema.optionalKey(Schema.String),
-  /** That of its most severe finding: a problem or a risk. A service of release 0.12.0 calls every lesser cause a warning. */
+  /** That of its most severe finding: a problem or a risk. */
   severity: FindingStatus.fields.severity,
   headline: Schema.String,
   /** When this process first noticed it, in ISO 8601. */

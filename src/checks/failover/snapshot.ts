@@ -20,6 +20,7 @@ import { type FlowTopic, isComparable, isPromoted, toNames, type TopicInventory 
 import { previewTopicInventory, readTopicInventory } from "./readTopicInventory.ts"
 import { type AccessSnapshot, readAccess } from "./access.ts"
 import { readUnsafeConfigs, type UnsafeConfigs } from "../guards/internalTopics.ts"
+import type { Finding } from "../../flow/findings/finding.ts"
 
 /** The first part of a snapshot, which determines what the others cover. */
 export interface TopicSnapshot {
@@ -49,7 +50,7 @@ export interface FailoverSnapshot extends TopicSnapshot {
   /** Null before the flow or direction has run, because its start corrects or refuses them. */
   readonly internalTopics: Observed<UnsafeConfigs> | null
   /** With `offsets: equal`: the target partitions that do not have the source's offsets. */
-  readonly unequal: { readonly padded: ReadonlyArray<string>; readonly warnings: ReadonlyArray<string> }
+  readonly unequal: Readonly<Record<"differing" | "padded", ReadonlyArray<Finding>>>
 }
 
 export const applyScope = (

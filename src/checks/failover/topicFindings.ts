@@ -1,7 +1,7 @@
 /** The findings about topics that the target lacks, or has otherwise than the source. Pure. */
 import { offsetModeOf } from "../../config/offsetMode.ts"
 import { makeCommand, makeFullReplay } from "../../flow/findings/commandText.ts"
-import { aboutFlow, aboutTopic, type Finding, makeFinding, type Remedy } from "../../flow/findings/finding.ts"
+import { aboutTopic, type Finding, makeFinding, type Remedy } from "../../flow/findings/finding.ts"
 import { canRefill, isRefilled } from "../../topics/refillGate.ts"
 import { describeWithheld } from "../../topics/withheldTopics.ts"
 import { findApplicationHeartbeats } from "./heartbeatTopics.ts"
@@ -62,17 +62,11 @@ const findUnmirrored = ({ file, flow, inventory, scope }: TopicSnapshot): Readon
   [...inventory.withheld?.map((one) => describeWithheld(file, flow, one)) ?? [], ...inventory.inUse ?? []]
     .filter(({ subject }) => isInScope(flow, scope, subject.name))
 
-export const findUnequalOffsets = (
-  { flow, unequal }: Pick<FailoverSnapshot, "flow" | "unequal">
-): ReadonlyArray<Finding> => [
-  ...unequal.padded.map((message) => makeFinding("padding-left", aboutFlow(flow.name), message)),
-  ...unequal.warnings.map((message) => makeFinding("offsets-unequal", aboutFlow(flow.name), message))
-]
-
 export const assessTopics = (snapshot: FailoverSnapshot): ReadonlyArray<Finding> => [
   ...listUsedTopics(snapshot).flatMap((topic) => assessTopic(snapshot, topic)),
   ...findHiddenPromoted(snapshot),
   ...findUnmirrored(snapshot),
   ...findApplicationHeartbeats(snapshot),
-  ...findUnequalOffsets(snapshot)
+  ...snapshot.unequal.padded,
+  ...snapshot.unequal.differing
 ]

@@ -6,7 +6,6 @@ import { findDuplicatedCopies } from "../../checks/failover/duplicates.ts"
 import { findIrreversibleClusters } from "../session/preview/checkFailback.ts"
 import { readSnapshot, readUnequal, type TopicSnapshot } from "../../checks/failover/snapshot.ts"
 import { findStrandedRecords, readStrandedTails } from "../../checks/failover/stranded.ts"
-import { findUnequalOffsets } from "../../checks/failover/topicFindings.ts"
 import { isComparable, toNames } from "../../checks/failover/topicInventory.ts"
 import { requireKnown, toKnown } from "../../flow/findings/observed.ts"
 import { asFindings } from "../runner.ts"
@@ -17,9 +16,9 @@ import { retranslate } from "./retranslate.ts"
 import { listStoredTopics } from "../../flow/state/identities.ts"
 
 /** No target partition may have padding. */
-export const checkTarget: Stage = Effect.fnUntraced(function*({ flow, session }, { topics }) {
+export const checkTarget: Stage = Effect.fnUntraced(function*({ session }, { topics }) {
   const { padded } = yield* readUnequal(session.reader, topics)
-  return { findings: findUnequalOffsets({ flow, unequal: { padded, warnings: [] } }) }
+  return { findings: padded }
 })
 
 /** The operator must know before the clients move that `reverse` cannot bring them back. */

@@ -4,7 +4,6 @@ import { CommandError, type CommandSender } from "../../flow/commands/sender.ts"
 import { OPEN_TRANSACTIONS, reportLastOpen } from "../../progress/lag/openTransactions.ts"
 import { listTopicsOf } from "../../checks/failover/groupInventory.ts"
 import { listScopeTopics, readUnequal } from "../../checks/failover/snapshot.ts"
-import { findUnequalOffsets } from "../../checks/failover/topicFindings.ts"
 import { findLastKnownAhead, listUnsyncedGroups, reportUnsyncedGroup } from "../../checks/failover/unsyncedGroups.ts"
 import { toClusterAddress } from "../../flow/findings/adminCommand.ts"
 import { aboutFlow, makeFinding } from "../../flow/findings/finding.ts"
@@ -34,13 +33,12 @@ const awaitLastKnownLag = (sender: CommandSender, topics: ReadonlyArray<string>)
  * Consumers would read the padding, and no process could delete it after the promotion. Unequal offsets are reported here too,
  * because after the cut they could not be distinguished from the records of the target's clients.
  */
-export const refusePadding: Stage = Effect.fnUntraced(function*({ flow, session }, { topics }) {
-  const unequal = yield* readUnequal(session.reader, topics)
-  const { padded } = unequal
-  if (padded.length === 0) return { findings: findUnequalOffsets({ flow, unequal }) }
+export const refusePadding: Stage = Effect.fnUntraced(function*({ session }, { topics }) {
+  const { differing, padded } = yield* readUnequal(session.reader, topics)
+  if (padded.length === 0) return { findings: differing }
   const advice =
     "If the flow cannot finish, stop its processes, delete the padding with kafka-delete-records.sh, and run this command again. To promote only the other topics, name them with --topic"
-  return yield* new CommandError({ what: [...padded, advice].join("\n") })
+  return yield* new CommandError({ what: [...padded.map(({ message }) => message), advice].join("\n") })
 })
 
 export const recallGroupsAhead: Stage = (_, { topics }) => Effect.succeed({ findings: findLastKnownAhead(topics) })

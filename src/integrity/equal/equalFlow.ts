@@ -25,6 +25,7 @@ import { hasPadding, listPartitions, findStoredProducerId, readTargetLogs } from
 import { offsetModeOf } from "../../config/offsetMode.ts"
 import { poll } from "../../kafka/wire/poll.ts"
 import { planEqualProducer, readEqualLogs } from "../../flow/state/equalLogs.ts"
+import { aboutFlow, type Finding, makeFinding } from "../../flow/findings/finding.ts"
 
 type Ends = { readonly source: Cluster; readonly target: Cluster }
 type ReadRecords = Effect.Effect<ControlRecords, WireError>
@@ -122,9 +123,9 @@ export const openIdentityMap = (target: Cluster, sourceId: string, read: ReadRec
 }
 
 /**
- * The target partitions that still have padding, and those whose offsets differ before any cut. `problems` has remedies, and
- * `warnings` is for a failover, in which the target must not be deleted. Without the source, the flow cannot finish its padding,
- * so an empty partition only gets a warning.
+ * The target partitions that still have padding, and those whose offsets differ before any cut. `problems` has both for `verify`,
+ * with remedies. `differing` has none, because in a failover the target must not be deleted. Without the source, the flow cannot
+ * finish its padding, so an empty partition only counts as differing.
  */
 export const findUnequal = Effect.fnUntraced(
   function*(
@@ -134,26 +135,29 @@ export const findUnequal = Effect.fnUntraced(
     partitions: ReadonlyArray<EqualPartition>,
     hasSource = true
   ) {
-    const padded: Array<string> = []
+    const padded: Array<Finding> = []
+    const differing: Array<Finding> = []
     const problems: Array<string> = []
-    const warnings: Array<string> = []
-    if (!offsetModeOf(flow).keepsOffsets) return { padded, problems, warnings }
+    if (!offsetModeOf(flow).keepsOffsets) return { padded, differing, problems }
+    const subject = aboutFlow(flow.name)
+    const addDiffering = (message: string) => differing.push(makeFinding("offsets-unequal", subject, message))
     const cutOf = indexCuts(yield* read)
     for (const [at, reading] of yield* readTargetLogs(target, read, partitions)) {
       if (reading.kind === "unreadable") {
-        warnings.push(`could not read ${nameTarget(at)}, so its offsets are unknown: ${reading.reason}`)
+        addDiffering(`could not read ${nameTarget(at)}, so its offsets are unknown: ${reading.reason}`)
       }
       if (reading.kind !== "read") continue
       const { log } = reading
       if (hasPadding(log) && !hasSource && log.start === log.end) {
-        warnings.push(`${nameTarget(at)} is empty, and starts at offset ${log.start} instead of ${log.firstOffset}`)
-      } else if (hasPadding(log)) padded.push(log.problem ?? describePadding(at, log))
-      else if (log.problem !== null && log.equalEnd < cutOf(at, log.targetId)) {
+        addDiffering(`${nameTarget(at)} is empty, and starts at offset ${log.start} instead of ${log.firstOffset}`)
+      } else if (hasPadding(log)) {
+        padded.push(makeFinding("padding-left", subject, log.problem ?? describePadding(at, log)))
+      } else if (log.problem !== null && log.equalEnd < cutOf(at, log.targetId)) {
         problems.push(log.problem)
-        warnings.push(`${nameTarget(at)} does not have the source's offsets from offset ${log.equalEnd}`)
+        addDiffering(`${nameTarget(at)} does not have the source's offsets from offset ${log.equalEnd}`)
       }
     }
-    return { padded, problems: [...padded, ...problems], warnings }
+    return { padded, differing, problems: [...padded.map(({ message }) => message), ...problems] }
   }
 )
 

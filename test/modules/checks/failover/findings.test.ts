@@ -4,10 +4,10 @@ import { assessGroups, findUnsyncedGroups } from "../../../../src/checks/failove
 import { BY_DEFAULT } from "../../../../src/checks/failover/groupInventory.ts"
 import { WHOLE_FLOW } from "../../../../src/checks/failover/scope.ts"
 import { applyScope } from "../../../../src/checks/failover/snapshot.ts"
-import { findUnequalOffsets } from "../../../../src/checks/failover/topicFindings.ts"
 import { aboutGroup, makeFinding } from "../../../../src/flow/findings/finding.ts"
 import { judgeFindings } from "../../../../src/flow/findings/policy.ts"
 import { summarize } from "./snapshots.ts"
+import { CATALOG } from "../../../../src/catalog/catalog.ts"
 
 const flow = { name: "flow", source: "east", target: "west", offsets: { map: true, syncGroups: true } }
 const inventory = {
@@ -81,11 +81,7 @@ it("groups are at risk without the offset map, or without sync once the source i
 })
 
 it("padding is a problem, and unequal offsets are a risk", () => {
-  const findings = findUnequalOffsets({ flow, unequal: { padded: ["orders-0"], warnings: ["orders-1"] } })
-  assert.deepStrictEqual(findings.map(({ code, severity }) => [code, severity]), [
-    ["padding-left", "problem"],
-    ["offsets-unequal", "risk"]
-  ])
+  assert.deepStrictEqual([CATALOG["padding-left"].severity, CATALOG["offsets-unequal"].severity], ["problem", "risk"])
 })
 
 it.each([

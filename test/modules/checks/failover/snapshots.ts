@@ -70,7 +70,7 @@ export const makeSnapshot = (
     stranded: toKnown([]),
     unrecoverable: toKnown([]),
     internalTopics: null,
-    unequal: { padded: [], warnings: [] },
+    unequal: { padded: [], differing: [] },
     ...parts
   }
 }
