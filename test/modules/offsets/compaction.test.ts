@@ -71,7 +71,10 @@ describe("the offset-map topic", () => {
         const pass = Effect.andThen(topic.read, compact)
         const end = () => west.log(topic.name, 0).endOffset
         const newBytes = end()
-        assert.match((yield* pass).join(), /cannot be compacted and keeps growing: .*TOPIC_AUTHORIZATION_FAILED/)
+        assert.match(
+          (yield* pass).map(({ message }) => message).join(),
+          /cannot be compacted and keeps growing: .*TOPIC_AUTHORIZATION_FAILED/
+        )
         const snapshotBytes = end()
         assert.isAbove(snapshotBytes, newBytes)
         for (let n = 0; n < 3; n++) assert.lengthOf(yield* pass, 1)
