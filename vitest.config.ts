@@ -1,4 +1,4 @@
-/** A test file's folder and suffix say which project runs it. test/README.md lists the suites. */
+/** A test file's suffix says when it runs, and its folder what it needs. test/README.md lists both. */
 import { defineConfig } from "vitest/config"
 import { SlowFirstSequencer } from "./scripts/testOrder.ts"
 import type { VersionPair } from "./test/kit/guideVersions.ts"
@@ -36,7 +36,7 @@ const onBrokers = { globalSetup: ["test/kit/globalSetup.ts"], pool: "forks", max
 const listOnBrokers = (suffix: string) => `test/integration/**/*${suffix}.test.ts`
 
 const release = { include: ["test/**/*.release.test.ts"], exclude: ON_BROKERS }
-const releaseOnBrokers = { include: [listOnBrokers("")], exclude: [listOnBrokers(".smoke"), listOnBrokers(".long")] }
+const releaseOnBrokers = { include: [listOnBrokers(".release")], exclude: [] }
 
 /** CI runs a slice of these for each commit. */
 export const RELEASE_FILES = [release, releaseOnBrokers]
@@ -46,7 +46,7 @@ const defineGuideProject = (name: string, guideVersions: VersionPair) =>
   defineProject(name, 7, {
     ...onBrokers,
     globalSetup: [],
-    include: ["test/integration/failover/{moveGuide,runbook.long}.test.ts"],
+    include: ["test/integration/failover/{moveGuide.release,runbook.long}.test.ts"],
     provide: { guideVersions }
   })
 
@@ -59,7 +59,7 @@ export default defineConfig({
       defineProject("quick", 1, {
         ...withoutBrokers,
         include: ["test/**/*.test.ts"],
-        exclude: [...ON_BROKERS, "**/*.{live,isolated,long,release,fresh}.test.ts"]
+        exclude: [...ON_BROKERS, "**/*.{live,isolated,smoke,long,release,fresh}.test.ts"]
       }),
       defineProject("live", 1, { ...withoutBrokers, include: ["test/**/*.live.test.ts"] }),
       defineProject("isolated", 1, { ...isolated, include: ["test/**/*.isolated.test.ts"] }),
@@ -74,10 +74,10 @@ export default defineConfig({
       defineProject("release", 5, { ...withoutBrokers, ...release }),
       defineProject("fresh", 5, { ...withoutBrokers, include: ["test/**/*.fresh.test.ts"] }),
       defineProject("release-on-brokers", 6, { ...onBrokers, ...releaseOnBrokers }),
-      defineProject("versions", 7, { ...onBrokers, include: ["test/versions/*.test.ts"] }),
+      defineProject("versions", 7, { ...onBrokers, include: ["test/versions/*.release.test.ts"] }),
       defineGuideProject("guides-on-old", { east: versions.kafkaOld, west: versions.kafkaOld }),
       defineGuideProject("guides-from-zookeeper", { east: versions.kafkaZooKeeper, west: versions.kafka }),
-      defineProject("engines", 8, { ...onBrokers, include: ["test/engines/*.test.ts"] })
+      defineProject("engines", 8, { ...onBrokers, include: ["test/engines/*.release.test.ts"] })
     ]
   }
 })

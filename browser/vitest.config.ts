@@ -6,7 +6,7 @@ export default defineConfig({
   root: join(import.meta.dirname, ".."),
   test: {
     name: "page",
-    include: ["browser/*.test.ts"],
+    include: ["browser/*.release.test.ts"],
     allowOnly: false,
     restoreMocks: true,
     pool: "forks",

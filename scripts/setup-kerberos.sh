@@ -1,5 +1,5 @@
 #!/bin/sh
-# Installs what test/integration/security/javaLogins.test.ts needs for Kerberos: MIT's KDC and tools, the Cyrus SASL plug-in for
+# Installs what test/integration/security/javaLogins.release.test.ts needs for Kerberos: MIT's KDC and tools, the Cyrus SASL plug-in for
 # librdkafka, and the add-on of the `kerberos` package. Skips whatever is already there. Run it after scripts/setup.sh.
 set -eu
 root=$(CDPATH='' cd -- "$(dirname -- "$0")/.." && pwd -P)

@@ -5,7 +5,7 @@ import { RELEASE_FILES } from "../vitest.config.ts"
 import { root } from "./stages.ts"
 
 /** The container test that CI always runs. The others belong to the release suite. */
-const GUARANTEES = "testcontainers/guarantees.test.ts"
+const GUARANTEES = "testcontainers/guarantees.long.test.ts"
 
 const isContainerTest = (file: string): boolean => file.startsWith("testcontainers/")
 

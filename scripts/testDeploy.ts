@@ -56,7 +56,7 @@ const kubernetes = (work: string): void => {
     if (!same) console.error("deploy/kubernetes/onceover.yaml is old: npm run deploy:manifests")
     record(same)
     addToPath(dirname(path))
-    runTests("the chart's values", "values.test.ts")
+    runTests("the chart's values", "values.release.test.ts")
   }
   if (validate !== null) check("Kubernetes's schemas", validate, "--strict", "-k", KUBERNETES, ...manifests)
 }
@@ -97,7 +97,7 @@ const files = (): void => {
 
 const unit = (): void => {
   const hasNamespaces = spawnSync("unshare", ["--map-root-user", "--mount", "true"]).status === 0
-  if (hasNamespaces && systemdAnalyze() !== null) runTests("the examples under the unit's restrictions", "unit.test.ts")
+  if (hasNamespaces && systemdAnalyze() !== null) runTests("the examples under the unit's restrictions", "unit.release.test.ts")
   else console.log("\nthe unit's restrictions were not tested: that needs systemd-analyze and user namespaces")
 }
 
@@ -109,7 +109,7 @@ const prepareControlPlane = (): boolean => {
 }
 
 const cluster = (): void => {
-  if (prepareControlPlane()) runTests("the chart on an API server", "chart.test.ts")
+  if (prepareControlPlane()) runTests("the chart on an API server", "chart.release.test.ts")
 }
 
 const docker = (...args: ReadonlyArray<string>): boolean =>
@@ -159,15 +159,15 @@ let isImageBuilt: boolean | undefined
 const prepareImage = (): boolean => isImageBuilt ??= buildImage()
 
 const image = (): void => {
-  if (prepareImage()) runTests("the image between real brokers", "image.test.ts")
+  if (prepareImage()) runTests("the image between real brokers", "image.release.test.ts")
 }
 
 const pods = (): void => {
-  if (prepareControlPlane() && prepareImage()) runTests("the chart's pods between real brokers", "pods.test.ts")
+  if (prepareControlPlane() && prepareImage()) runTests("the chart's pods between real brokers", "pods.release.test.ts")
 }
 
 const host = (): void => {
-  if (prepareImage()) runTests("a host with the systemd unit", "host.test.ts")
+  if (prepareImage()) runTests("a host with the systemd unit", "host.release.test.ts")
 }
 
 const PARTS: ReadonlyMap<string, () => void> = new Map(Object.entries({ files, unit, cluster, image, pods, host }))

@@ -6,7 +6,7 @@ export default defineConfig({
   root: join(import.meta.dirname, ".."),
   test: {
     name: "containers",
-    include: ["testcontainers/*.test.ts"],
+    include: ["testcontainers/*.{long,release}.test.ts"],
     globalSetup: ["test/kit/globalSetup.ts"],
     allowOnly: false,
     restoreMocks: true,

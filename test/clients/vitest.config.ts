@@ -1,4 +1,4 @@
-/** The tests that `npm test -- clients` runs. Their suffix keeps them out of the other suites. */
+/** The tests that `npm test -- clients` runs. */
 import { join } from "node:path"
 import { defineConfig } from "vitest/config"
 
@@ -6,7 +6,7 @@ export default defineConfig({
   root: join(import.meta.dirname, "../.."),
   test: {
     name: "clients",
-    include: ["test/clients/*.clients.ts"],
+    include: ["test/clients/*.release.test.ts"],
     globalSetup: ["test/kit/globalSetup.ts"],
     allowOnly: false,
     pool: "forks",

@@ -1,18 +1,39 @@
 /** Every test file runs, and `npm test` leaves out no part of the program. */
 import { globSync, readdirSync } from "node:fs"
-import { join } from "node:path"
+import { basename, join } from "node:path"
 import { assert, it } from "vitest"
+import browser from "../../browser/vitest.config.ts"
 import { chooseSlice, listReleaseFiles, SLICE_COUNT, SUITES } from "../../scripts/suites.ts"
+import deploy from "../../testcontainers/deploy/vitest.config.ts"
+import containers from "../../testcontainers/vitest.config.ts"
 import config from "../../vitest.config.ts"
+import clients from "../clients/vitest.config.ts"
 import { projectRoot } from "../kit/paths.ts"
 
 const listFiles = ({ test: { exclude = [], include } }) => globSync(include, { cwd: projectRoot, exclude })
 
-it("every test file is in exactly one project", () => {
-  const all = globSync("test/**/*.test.ts", { cwd: projectRoot, exclude: ["test/clients/**"] })
+const listSuite = (name: string) =>
+  config.test.projects.filter(({ test }) => SUITES[name].projects.includes(test.name)).flatMap(listFiles)
+
+const ALL_FILES = globSync("{bench,browser,scripts,src,test,testcontainers}/**/*.test.ts", { cwd: projectRoot })
+
+it("every test file is in exactly one project, so its suffix fits its folder (test/README.md)", () => {
   // A project that provides other Kafka versions repeats the files of other projects.
   const projects = config.test.projects.filter(({ test }) => test.provide === undefined)
-  assert.deepStrictEqual(projects.flatMap(listFiles).toSorted(), all.toSorted())
+  const inProjects = [...projects, browser, clients, containers, deploy].flatMap(listFiles)
+  assert.deepStrictEqual(ALL_FILES.filter((file) => !inProjects.includes(file)), [], "no suite runs these files")
+  assert.lengthOf(inProjects, ALL_FILES.length, "two projects run the same file")
+})
+
+it("a suffix says when a file runs, in every folder", () => {
+  const listSuffixes = (files: ReadonlyArray<string>) =>
+    [...new Set(files.map((file) => basename(file).replace(/^[^.]+/, "")))].toSorted()
+  const quick = listSuite("quick")
+  const long = [...listSuite("long"), ...SUITES.long.listContainerFiles()]
+  const others = ALL_FILES.filter((file) => !quick.includes(file) && !long.includes(file))
+  assert.deepStrictEqual(listSuffixes(quick), [".isolated.test.ts", ".live.test.ts", ".smoke.test.ts", ".test.ts"])
+  assert.deepStrictEqual(listSuffixes(long), [".isolated.long.test.ts", ".long.test.ts"])
+  assert.deepStrictEqual(listSuffixes(others), [".fresh.test.ts", ".release.test.ts"])
 })
 
 it("npm test has tests for every folder of src, the simulation and the drill", () => {
@@ -23,8 +44,6 @@ it("npm test has tests for every folder of src, the simulation and the drill", (
 })
 
 it("CI runs each repeatable test for every commit, or in exactly one slice", () => {
-  const listSuite = (name: string) =>
-    config.test.projects.filter(({ test }) => SUITES[name].projects.includes(test.name)).flatMap(listFiles)
   const commits = Array.from({ length: SLICE_COUNT }, (_, n) => n.toString(16).padStart(8, "0").padEnd(40, "f"))
   const [release, local] = [listReleaseFiles(), listSuite("slice")]
   const slices = commits.map((commit) => chooseSlice(release, commit))

@@ -1,6 +1,6 @@
 /**
  * The simulation must detect each deliberate bug of mutations.ts; otherwise a passing run would prove nothing. Each scripted
- * test also runs its script on the unpatched code, as a control. W9 exists only in the model: test/modules/txn/ledger/rules.sim.long.test.ts.
+ * test also runs its script on the unpatched code, as a control. W9 exists only in the model: test/modules/txn/ledger/simulatedRules.long.test.ts.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { importWithCanary, type Mutations, mutationsOf } from "./mutations.ts"

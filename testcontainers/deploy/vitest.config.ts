@@ -6,7 +6,7 @@ export default defineConfig({
   root: join(import.meta.dirname, "../.."),
   test: {
     name: "deploy",
-    include: ["testcontainers/deploy/*.test.ts"],
+    include: ["testcontainers/deploy/*.release.test.ts"],
     allowOnly: false,
     teardownTimeout: 30_000,
     pool: "forks",

@@ -1,4 +1,4 @@
-/** Brokers that respond, but lack something that a flow needs. test/integration/brokers/firstContact.test.ts has the real ones. */
+/** Brokers that respond, but lack something that a flow needs. test/integration/brokers/firstContact.release.test.ts has the real ones. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Exit, Logger } from "effect"
 import { readFileSync } from "node:fs"

@@ -1,4 +1,4 @@
-/** What an operator is told when the primary is lost. integration/failover/rehearsedOutage.test.ts has the alerts. */
+/** What an operator is told when the primary is lost. integration/failover/rehearsedOutage.release.test.ts has the alerts. */
 import { inVirtualTime } from "../../../kit/virtualTime.ts"
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"

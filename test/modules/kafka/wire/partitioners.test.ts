@@ -1,4 +1,4 @@
-/** test/integration/mirror/placement.test.ts compares the partitions with those that the producers themselves choose. */
+/** test/integration/mirror/placement.release.test.ts compares the partitions with those that the producers themselves choose. */
 import { assert, it } from "vitest"
 import { murmur2 } from "../../../../src/kafka/wire/partitioners.ts"
 

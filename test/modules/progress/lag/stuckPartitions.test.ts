@@ -1,4 +1,4 @@
-/** When a flow resets its share group. test/integration/mirror/stuckShareGroup.test.ts shows the broker's side. */
+/** When a flow resets its share group. test/integration/mirror/stuckShareGroup.release.test.ts shows the broker's side. */
 import { assert, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
 import { TestClock } from "effect/testing"

@@ -1,4 +1,4 @@
-/** Share partitions that the source does not deliver. test/integration/mirror/stuckShareGroup.test.ts has them on Kafka. */
+/** Share partitions that the source does not deliver. test/integration/mirror/stuckShareGroup.release.test.ts has them on Kafka. */
 import { inVirtualTime } from "../../../kit/virtualTime.ts"
 import { assert, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
