@@ -22,7 +22,7 @@ none() {
 
 found
 [ "$(id -u)" -eq 0 ] || none "and installing one takes root"
-[ -e /etc/debian_version ] && command -v apt-get >/dev/null 2>&1 || none "and it is installed for you on Debian only"
+{ [ -e /etc/debian_version ] && command -v apt-get >/dev/null 2>&1; } || none "and it is installed for you on Debian only"
 apt() { DEBIAN_FRONTEND=noninteractive apt-get -qq -o DPkg::Lock::Timeout=300 "$@" >/dev/null 2>&1 </dev/null; }
 install() { apt install -y --no-install-recommends chromium fonts-dejavu-core; }
 install || { apt update && install; } || none "apt-get could not install it"

@@ -1,24 +1,14 @@
 #!/bin/sh
 # npm run bench [-- NAME] [OPTIONS]: runs a benchmark. Without a name, it runs the comparison with MirrorMaker 2.
-set -eu
-cd -- "$(dirname -- "$0")/.."
-
-start() {
-  exec sh scripts/with-node.sh node "$@"
-}
-
-set_up_and_start() {
-  sh scripts/setup.sh
-  start "$@"
-}
+start() { exec sh "$(dirname -- "$0")/start.sh" "$@"; }
 
 name=${1:-}
 case $name in
-  "" | -*) set_up_and_start bench/main.ts "$@" ;;
-  interruptions | scale | failover | cutover | liveTopic | readiness | transforms | costs | reconnect | quotas | blocks | olderTarget | sites) shift && set_up_and_start "bench/$name.ts" "$@" ;;
-  growth | readers) shift && start "bench/$name.ts" "$@" ;;
-  micro) shift && start bench/micro/main.ts "$@" ;;
-  check) shift && start bench/micro/check.ts "$@" ;;
+  "" | -*) start --everything bench/main.ts "$@" ;;
+  interruptions | scale | failover | cutover | liveTopic | readiness | transforms | costs | reconnect | quotas | blocks | olderTarget | sites) shift && start --everything "bench/$name.ts" "$@" ;;
+  growth | readers) shift && start --packages-only "bench/$name.ts" "$@" ;;
+  micro) shift && start --packages-only bench/micro/main.ts "$@" ;;
+  check) shift && start --packages-only bench/micro/check.ts "$@" ;;
 esac
 
 cat >&2 <<END

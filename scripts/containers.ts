@@ -8,7 +8,7 @@
  */
 import { spawnSync } from "node:child_process"
 import { join } from "node:path"
-import { type Count, minutes, root, type TestRun, tests } from "./stages.ts"
+import { type Count, minutes, provideTool, reportNotRun, root, type TestRun, tests } from "./stages.ts"
 
 const label = "onceover.run"
 
@@ -45,16 +45,6 @@ const sweep = (): void => {
   if (networks.length > 0) docker("network", "rm", ...networks)
 }
 
-const script = (name: string): { readonly status: number | null; readonly said: string } => {
-  const { status, stdout } = spawnSync("sh", [join(root, "testcontainers", name)], {
-    encoding: "utf8",
-    stdio: ["ignore", "pipe", "inherit"],
-    timeout: minutes(20),
-    killSignal: "SIGKILL"
-  })
-  return { status, said: stdout.trim() }
-}
-
 const runTests = (run: TestRun): Count => {
   sweep()
   const network = `onceover-${process.pid}`
@@ -81,13 +71,13 @@ const runTests = (run: TestRun): Count => {
 }
 
 export const testOnContainers = (run: TestRun): Count => {
-  const engine = script("engine.sh")
+  const engine = provideTool("testcontainers/engine.sh")
   if (engine.status === 3) {
-    console.log(`No container test was run: ${engine.said.replace(/^engine\s+/, "")}`)
+    reportNotRun(run.name, engine.line.replace(/^engine\s+/, ""))
     return { passed: 0, failed: 0 }
   }
-  console.log(engine.said)
-  const image = engine.status === 0 ? script("image.sh") : engine
-  if (image !== engine) console.log(image.said)
+  console.log(engine.line)
+  const image = engine.status === 0 ? provideTool("testcontainers/image.sh") : engine
+  if (image !== engine) console.log(image.line)
   return image.status === 0 ? runTests(run) : { passed: 0, failed: 1 }
 }

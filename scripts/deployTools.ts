@@ -5,7 +5,7 @@
 import { spawnSync } from "node:child_process"
 import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from "node:fs"
 import { join } from "node:path"
-import { minutes, root } from "./stages.ts"
+import { findOnPath, minutes, reportNotRun, root } from "./stages.ts"
 
 const folder = join(root, ".tools/deploy")
 
@@ -28,18 +28,13 @@ const quiet = (
   return error === undefined && status === 0
 }
 
-const onPath = (name: string): string | null => {
-  const { status, stdout } = spawnSync("sh", ["-c", `command -v ${name}`], { encoding: "utf8" })
-  return status === 0 ? stdout.trim() : null
-}
-
 /** A tool by name: on the path, kept from before, or made by `make`, which puts it at `at`. */
 const tool = (name: string, at: string, make: () => boolean): string | null => {
-  const path = onPath(name) ?? (existsSync(at) ? at : null)
+  const path = findOnPath(name) ?? (existsSync(at) ? at : null)
   if (path !== null) return path
   mkdirSync(folder, { recursive: true })
   if (make() && existsSync(at)) return at
-  console.log(`${name} is not here and cannot be fetched: what it checks is not checked`)
+  reportNotRun(`the tests with ${name}`, "it is not on the PATH, and cannot be fetched")
   return null
 }
 
@@ -91,20 +86,11 @@ export const kubernetesValidate = (): string | null => {
 /** The command that compose files are read with: Docker's plugin, or the program of before. */
 export const compose = (): ReadonlyArray<string> | null => {
   if (quiet("docker", ["compose", "version"])) return ["docker", "compose"]
-  const path = onPath("docker-compose")
-  if (path !== null) return [path]
-  const installs = process.getuid?.() === 0 &&
-    quiet("apt-get", [
-      "-o",
-      "DPkg::Lock::Timeout=300",
-      "install",
-      "-y",
-      "-qq",
-      "--no-install-recommends",
-      "docker-compose"
-    ])
-  if (installs) return ["docker-compose"]
-  console.log("docker compose is not here and cannot be installed: the compose file is not checked")
+  if (findOnPath("docker-compose") === null) {
+    quiet("sh", ["-c", ". scripts/lib.sh && install_packages docker-compose"], { cwd: root, timeout: minutes(10) })
+  }
+  if (findOnPath("docker-compose") !== null) return ["docker-compose"]
+  reportNotRun("the check of the compose file", "docker compose is missing, and cannot be installed")
   return null
 }
 

@@ -3,6 +3,7 @@
 #   scripts/kafka.sh topics --bootstrap-server HOST:PORT --list
 set -eu
 root=$(CDPATH='' cd -- "$(dirname -- "$0")/.." && pwd -P)
+. "$root/scripts/lib.sh"
 tools="topics console-producer console-consumer console-share-consumer consumer-groups share-groups configs transactions reassign-partitions"
 tool=${1:-}
 case $tool in
@@ -21,10 +22,6 @@ case $tool in
     ;;
 esac
 shift
-version=$(sed -n 's/.*"kafka": *"\([^"]*\)".*/\1/p' "$root/scripts/versions.json")
-libs=$root/.tools/kafka/$version/libs
-if [ ! -d "$libs" ]; then
-  echo "Kafka $version is not in place: npm run setup brings it" >&2
-  exit 1
-fi
-exec "${JAVA_HOME:+$JAVA_HOME/bin/}java" -Xmx256m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp "$libs/*" "org.apache.kafka.tools.$class" "$@"
+libs=$root/.tools/kafka/$(pinned kafka)/libs
+[ -d "$libs" ] || fail "Kafka $(pinned kafka) is missing: run npm run setup."
+exec "$java" -Xmx256m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp "$libs/*" "org.apache.kafka.tools.$class" "$@"

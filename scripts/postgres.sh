@@ -12,10 +12,6 @@ print_folder() {
   return 1
 }
 
-install() {
-  as_root env DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=300 install -y --no-install-recommends postgresql
-}
-
 print_folder && exit 0
-{ install || { as_root apt-get update && install; }; } >&2 </dev/null || true
-print_folder || fail "PostgreSQL is missing (see the lines above): run \"apt-get install postgresql\" as root."
+install_packages postgresql
+print_folder || fail "PostgreSQL is missing: install it, with pg_config on the PATH."

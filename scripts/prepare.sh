@@ -8,9 +8,11 @@ case ${npm_command:-} in
   pack | publish | run | run-script) ;;
   *) [ "$(cd "${npm_config_local_prefix:-/}" && pwd -P)" != "$root" ] || exit 0 ;;
 esac
-if [ ! -e .tools/node-bin ] || [ ! -x node_modules/.bin/tsc ]; then
+. scripts/lib.sh
+require_node
+if [ ! -x node_modules/.bin/tsc ]; then
   # The options of the outer command must not reach the npm commands of the setup.
   unset npm_config_global npm_config_location npm_config_prefix npm_config_omit npm_config_dry_run NODE_ENV
-  sh scripts/setup.sh --for-build >&2
+  sh scripts/setup.sh --packages-only >&2
 fi
-exec sh scripts/with-node.sh node scripts/build.ts >&2
+exec node scripts/build.ts >&2

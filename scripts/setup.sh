@@ -1,19 +1,20 @@
 #!/bin/sh
 # Brings everything that the program, its tests and its demo need into this folder (.tools, node_modules). Wants a
-# shell, npm, JDK 25 and Maven 3.10. Each step is skipped when done; what is done needs no network. Safe to
+# shell, Node.js 26 with npm, JDK 25 and Maven 3.10. Each step is skipped when done; what is done needs no network. Safe to
 # run twice at once, as root or not. Installs system packages only for building the native add-on, and says so.
 # --without-kafka: leaves out Kafka's brokers, and with them Java and Maven.
 # --for-demo, --for-quick-tests: leave out the add-on and the older Kafka, so the setup compiles nothing and installs no system package.
 # --for-embedded-demo: the same without Kafka.
-# --for-unit-tests: only Node and the packages.
-# --for-build: only Node and the packages that build dist/.
+# --packages-only: only the npm packages.
+# --everything is the default.
 set -eu
 root=$(CDPATH='' cd -- "$(dirname -- "$0")/.." && pwd -P)
 cd "$root"
 . scripts/lib.sh
 tools="$root/.tools"
 log="$tools/setup.log"
-mkdir -p "$tools" 2>/dev/null && [ -w "$tools" ] || fail "$root cannot be written to: make it yours (chown) or clone it elsewhere."
+mkdir -p "$tools" 2>/dev/null || true
+[ -w "$tools" ] || fail "$root cannot be written to: make it yours (chown) or clone it elsewhere."
 
 lock() {
   if command -v flock >/dev/null 2>&1; then
@@ -31,48 +32,6 @@ lock() {
   done
   trap 'rmdir "$tools/setup.lock.d" 2>/dev/null || :' EXIT
   trap 'exit 130' INT TERM
-}
-
-# ---------------------------------------------------------------- Node
-
-own_node() {
-  case "$(uname -s)-$(uname -m)" in
-    Linux-x86_64) platform=linux-x64 ;;
-    Linux-aarch64 | Linux-arm64) platform=linux-arm64 ;;
-    *) fail "Node $(node --version 2>/dev/null || echo none) is not Node 26, and npm has no Node for $(uname -s) $(uname -m): install Node 26 and run npm run setup again." ;;
-  esac
-  version=$(pinned node)
-  folder=".tools/node/$version/node_modules/node-$platform"
-  if [ ! -x "$folder/bin/node" ]; then
-    # Made beside and renamed: a run that is cut short leaves nothing that looks finished.
-    part="$tools/node/.part-$$"
-    mkdir -p "$part"
-    (cd "$part" && npm install --no-save --no-package-lock --no-audit --no-fund --ignore-scripts --prefix "$part" "node-$platform@$version") \
-      >"$log" 2>&1 </dev/null || {
-      rm -rf "$part"
-      fail "Node $version could not be fetched from the npm registry (see $log): check the network, or install Node 26, and run npm run setup again."
-    }
-    rm -rf "$tools/node/$version"
-    mv "$part" "$tools/node/$version"
-  fi
-  "$folder/bin/node" --version >"$log" 2>&1 ||
-    fail "Node $version does not start (see $log): install the library that it lacks (Debian: apt-get install libatomic1) and run npm run setup again."
-  node_bin="$folder/bin"
-}
-
-choose_node() {
-  command -v npm >/dev/null 2>&1 || fail "npm is missing: install Node.js with npm (Debian: apt-get install npm) and run npm run setup again."
-  found=$(command -v node 2>/dev/null || true)
-  if [ -n "$found" ] && node_fits "$(node --version 2>/dev/null || true)" && [ ! -e "$tools/use-own-node" ]; then
-    # A wrapper of a version manager answers by folder: what counts is the file that runs.
-    node_bin=$(node -p 'require("node:path").dirname(process.execPath)')
-  else
-    own_node
-  fi
-  case $node_bin in /*) node_path=$node_bin ;; *) node_path="$root/$node_bin" ;; esac
-  PATH="$node_path:$PATH"
-  export PATH
-  printf '%s\n' "$node_bin" >"$tools/node-bin.$$" && mv "$tools/node-bin.$$" "$tools/node-bin"
 }
 
 # ---------------------------------------------------------------- packages
@@ -104,7 +63,7 @@ addon_loads() { node -e 'require("@confluentinc/kafka-javascript")' >"$log" 2>&1
 
 # What was built is kept outside node_modules: npm ci wipes it each time the lock file changes.
 addon_cache() {
-  node -p '`'"$tools"'/addon/${require("./'"$addon"'/package.json").version}-${process.versions.modules}-${process.platform}-${process.arch}`'
+  echo "$tools/addon/$(node -p "[require('./$addon/package.json').version, process.versions.modules, process.platform, process.arch].join('-')")"
 }
 
 addon_restore() {
@@ -135,43 +94,13 @@ addon_prebuilt() {
 
 libraries="g++ make python3 libssl-dev zlib1g-dev libzstd-dev libcurl4-openssl-dev liblz4-dev libsasl2-dev"
 
-missing_libraries() {
-  command -v dpkg-query >/dev/null 2>&1 || return 0
-  for name in $libraries; do
-    [ "$(dpkg-query -W -f '${db:Status-Status}' "$name" 2>/dev/null)" = installed ] || printf ' %s' "$name"
-  done
-}
-
-addon_libraries() {
-  missing=$(missing_libraries)
-  [ -n "$missing" ] || return 0
-  how="run \"apt-get install$missing\" as root and then npm run setup again."
-  say libraries "installing$missing with apt-get, to build the Kafka add-on"
-  # shellcheck disable=SC2086 # a list of names
-  as_root env DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=300 install -y --no-install-recommends $missing >"$log" 2>&1 </dev/null || {
-    as_root apt-get update >"$log" 2>&1 </dev/null || fail "Debian packages are missing to build the Kafka add-on and may not be installed from here: $how"
-    # shellcheck disable=SC2086
-    as_root env DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=300 install -y --no-install-recommends $missing >"$log" 2>&1 </dev/null ||
-      fail "apt-get could not install Debian packages to build the Kafka add-on (see $log): $how"
-  }
-}
-
 addon_build() {
-  headers=$(node -p 'require("node:path").resolve(process.execPath, "../..")')
-  if [ ! -e "$headers/include/node/node.h" ]; then
-    # This Node came without its headers and they are not on npm for it: take npm's Node, which has them.
-    : >"$tools/use-own-node"
-    choose_node
-    headers=$(node -p 'require("node:path").resolve(process.execPath, "../..")')
-    rm -f "$tools/packages"
-    packages
-    if addon_restore; then return 0; fi
-  fi
-  addon_libraries
+  # shellcheck disable=SC2086 # a list of names
+  install_packages $libraries
+  use_node_headers
   say "add-on" "building librdkafka's Node add-on: a minute or two, on a busy machine ten; $log shows how far it is"
   rm -rf "$addon/build"
-  CKJS_LINKING=dynamic npm_config_nodedir=$headers \
-    npm rebuild --foreground-scripts @confluentinc/kafka-javascript >"$log" 2>&1 </dev/null && addon_loads && return
+  CKJS_LINKING=dynamic npm rebuild --foreground-scripts @confluentinc/kafka-javascript >"$log" 2>&1 </dev/null && addon_loads && return
   cp "$log" "$tools/addon.log"
   fail "the Kafka add-on could not be built (see $tools/addon.log): it needs a C++ compiler, make, python3 and the development files of OpenSSL, zlib, zstd, curl, lz4 and SASL (Debian: $libraries)."
 }
@@ -193,15 +122,15 @@ native_addon() {
 
 # Only a matter of speed, so no failure of the setup: without it the sources run.
 program() {
-  if done=$(node scripts/bundle.ts 2>"$log"); then say program "$done"; else say program "starts slower than it could (see $log)"; fi
+  if state=$(node scripts/bundle.ts 2>"$log"); then say program "$state"; else say program "starts slower than it could (see $log)"; fi
 }
 
 # ---------------------------------------------------------------- Java and Kafka
 
 require_java() {
-  java=$(java_major 2>/dev/null || true)
-  [ -n "$java" ] || fail "Java is missing: install JDK 25 or newer, and run npm run setup again."
-  [ "$java" -ge 25 ] || fail "Java $java is too old: install JDK 25 or newer, or point JAVA_HOME at one, and run npm run setup again."
+  major=$(java_major 2>/dev/null || true)
+  [ -n "$major" ] || fail "Java is missing: install JDK 25 or newer, and run npm run setup again."
+  [ "$major" -ge 25 ] || fail "Java $major is too old: install JDK 25 or newer, or point JAVA_HOME at one, and run npm run setup again."
 }
 
 # kafka_jars NAME: the jars of a version in scripts/versions.json.
@@ -209,7 +138,7 @@ kafka_jars() {
   version=$(pinned "$1")
   before=in\ place
   [ -d "$tools/kafka/$version/libs" ] || before="fetched through Maven"
-  scripts/kafka-jars.sh "$version" >/dev/null || exit 1
+  scripts/jars.sh kafka "$version" >/dev/null || exit 1
   say "Kafka" "$version, $before"
 }
 
@@ -221,14 +150,11 @@ kafka() {
   [ -e "$tools/kafka/$(pinned kafka)/broker.jsa" ] || node scripts/kafka-archive.ts >"$log" 2>&1 || say "Kafka" "brokers will start slower than they could (see $log)"
 }
 
+require_node
+command -v npm >/dev/null 2>&1 || fail "npm is missing: install Node.js with npm, and run npm run setup again."
 lock
-choose_node
-say Node "$(node --version), $node_bin"
 case ${1:-} in
-  --for-build)
-    [ -x node_modules/.bin/tsc ] || packages
-    ;;
-  --for-unit-tests)
+  --packages-only)
     packages
     ;;
   --for-demo | --for-quick-tests)

@@ -1,6 +1,6 @@
 /** Stages of a test run: commands with a bound, each counted, and the closing line over all of them. */
 import { spawnSync } from "node:child_process"
-import { existsSync, mkdirSync, readFileSync, renameSync } from "node:fs"
+import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs"
 import { cpus } from "node:os"
 import { join, relative, resolve } from "node:path"
 
@@ -10,6 +10,8 @@ export interface Count {
   readonly passed: number
   readonly failed: number
 }
+
+export const toCount = (hasPassed: boolean): Count => hasPassed ? { passed: 1, failed: 0 } : { passed: 0, failed: 1 }
 
 export const minutes = (n: number): number => n * 60_000
 
@@ -24,6 +26,22 @@ export const run = (name: string, command: string, args: ReadonlyArray<string>, 
   })
   if (error !== undefined) console.error(`${name} did not end by itself: ${error.message}`)
   return status === 0
+}
+
+export const findOnPath = (name: string): string | null => {
+  const { status, stdout } = spawnSync("sh", ["-c", `command -v ${name}`], { encoding: "utf8" })
+  return status === 0 ? stdout.trim() : null
+}
+
+/** Runs a script that finds or installs a tool, and prints one line. It exits with 3 if this machine cannot have the tool. */
+export const provideTool = (script: string): { readonly status: number | null; readonly line: string } => {
+  const { status, stdout } = spawnSync("sh", [join(root, script)], {
+    encoding: "utf8",
+    stdio: ["ignore", "pipe", "inherit"],
+    timeout: minutes(20),
+    killSignal: "SIGKILL"
+  })
+  return { status, line: stdout.trim() }
 }
 
 interface Report {
@@ -131,9 +149,30 @@ export const tests = ({ args, chosen, name, timeout }: TestRun): Count => {
   return { passed: numPassedTests, failed: sound ? numFailedTests : Math.max(1, numFailedTests) }
 }
 
+const notRun = new Set<string>()
+
+/** Reports tests that this machine cannot run. */
+export const reportNotRun = (what: string, reason: string): void => {
+  console.log(`not run: ${what}: ${reason}`)
+  notRun.add(`${what}: ${reason}`)
+}
+
+export interface SuiteResult extends Count {
+  readonly notRun: ReadonlyArray<string>
+}
+
+/** Names the file to which `close` writes the SuiteResult, for testAll.ts. */
+export const RESULT_FILE_VARIABLE = "ONCEOVER_TEST_RESULT"
+
+const resultFile = process.env[RESULT_FILE_VARIABLE]
+// Some tests start suites of their own.
+delete process.env[RESULT_FILE_VARIABLE]
+
 /** Prints "N passed, N failed" and sets the exit code. A run without any test counts as one failure. */
 export const close = (counts: ReadonlyArray<Count>): void => {
   const sum = (key: keyof Count): number => counts.reduce((total, count) => total + count[key], 0)
+  const result: SuiteResult = { passed: sum("passed"), failed: sum("failed"), notRun: [...notRun] }
+  if (resultFile !== undefined) writeFileSync(resultFile, JSON.stringify(result))
   const isEmpty = sum("passed") + sum("failed") === 0
   if (isEmpty) console.error("No test was run.")
   const failed = isEmpty ? 1 : sum("failed")

@@ -1,8 +1,9 @@
-/** The suites that test.ts runs, each with its projects in vitest.config.ts, and the slices of the release suite. */
+/** The suites that test.ts runs, each with its vitest projects, and the slices of the release suite. */
 import { spawnSync } from "node:child_process"
 import { globSync } from "node:fs"
+import { installClients } from "../test/clients/clients.ts"
 import { RELEASE_FILES } from "../vitest.config.ts"
-import { root } from "./stages.ts"
+import { findOnPath, provideTool, root } from "./stages.ts"
 
 /** The container test that CI always runs. The others belong to the release suite. */
 const GUARANTEES = "testcontainers/guarantees.long.test.ts"
@@ -36,10 +37,33 @@ const listSliceFiles = (): ReadonlyArray<string> => {
 export interface Suite {
   /** Whether it begins with the static checks. */
   readonly checks?: boolean
+  /** Default: vitest.config.ts. */
+  readonly config?: string
   readonly projects: ReadonlyArray<string>
+  /** Installs what the projects need. Returns why this machine cannot run them, if it cannot. */
+  readonly prepare?: () => string | undefined
   /** Default: all files of the projects. */
   readonly listFiles?: () => ReadonlyArray<string>
   readonly listContainerFiles?: () => ReadonlyArray<string>
+}
+
+const requirePrograms = (...names: ReadonlyArray<string>): string | undefined => {
+  const missing = names.filter((name) => findOnPath(name) === null)
+  return missing.length === 0 ? undefined : `put ${missing.join(" and ")} on the PATH`
+}
+
+const prepareClients = (): string | undefined => {
+  const obstacle = requirePrograms("go", "python3")
+  if (obstacle === undefined) installClients()
+  return obstacle
+}
+
+const prepareChromium = (): string | undefined => {
+  const { line, status } = provideTool("browser/chromium.sh")
+  if (status === 3) return line
+  if (status !== 0) throw new Error("browser/chromium.sh has failed")
+  process.env["CHROMIUM"] = line
+  return undefined
 }
 
 const QUICK = ["quick", "live", "isolated", "smoke"]
@@ -56,8 +80,11 @@ export const SUITES: Readonly<Record<string, Suite>> = {
     listFiles: () => listSliceFiles().filter((file) => !isContainerTest(file)),
     listContainerFiles: () => listSliceFiles().filter(isContainerTest)
   },
-  full: { checks: true, projects: [...QUICK, ...LONG, ...RELEASE, "fresh"], listContainerFiles: listContainerTests },
+  // Only with arguments. Without any, test.sh starts testAll.ts.
+  all: { projects: [...QUICK, ...LONG, ...RELEASE, "fresh", "versions", "engines"] },
   containers: { projects: [], listContainerFiles: listContainerTests },
-  versions: { projects: ["versions", "guides-on-old", "guides-from-zookeeper"] },
-  engines: { projects: ["engines"] }
+  versions: { projects: ["versions", "guides-on-old", "guides-from-zookeeper"], prepare: () => requirePrograms("go") },
+  engines: { projects: ["engines"] },
+  clients: { config: "test/clients/vitest.config.ts", projects: ["clients"], prepare: prepareClients },
+  page: { config: "browser/vitest.config.ts", projects: ["page"], prepare: prepareChromium }
 }

@@ -5,11 +5,11 @@
  * skip a test. The first has the static checks and the tests on containers.
  */
 import { testOnContainers } from "./containers.ts"
-import { close, type Count, minutes, run, tests } from "./stages.ts"
+import { close, type Count, minutes, reportNotRun, run, tests, toCount } from "./stages.ts"
 import { type Suite, SUITES } from "./suites.ts"
 
 const check = (name: string, command: string, ...args: ReadonlyArray<string>): Count =>
-  run(name, command, args, minutes(5)) ? { passed: 1, failed: 0 } : { passed: 0, failed: 1 }
+  toCount(run(name, command, args, minutes(5)))
 
 const runChecks = (): ReadonlyArray<Count> => [
   check("types", "tsc", "-p", ".", "--incremental", "--tsBuildInfoFile", ".work/types.tsbuildinfo"),
@@ -25,12 +25,17 @@ const shard = args.find((arg) => arg.startsWith("--shard="))
 const chosen = args.some((arg) => arg !== shard)
 const isFirstShard = shard?.startsWith("--shard=1/") ?? true
 
-const runProjects = ({ listFiles, projects }: Suite): Count => {
+const runProjects = ({ config = "vitest.config.ts", listFiles, prepare, projects }: Suite): Count => {
+  const obstacle = prepare?.()
+  if (obstacle !== undefined) {
+    reportNotRun(`${name} tests`, obstacle)
+    return { passed: 0, failed: 0 }
+  }
   const files = listFiles?.() ?? []
   if (files.length > 0) console.log(`The files of this run:\n  ${files.join("\n  ")}`)
   return tests({
     name: `${name} tests`,
-    args: [...projects.map((project) => `--project=${project}`), ...files, ...args],
+    args: [`--config=${config}`, ...projects.map((project) => `--project=${project}`), ...files, ...args],
     timeout: minutes(100),
     chosen
   })

@@ -12,10 +12,10 @@ import { renderRuleTests } from "../test/deploy/outages/ruleTests.ts"
 import { renderScalingTests } from "../test/deploy/scalingTests.ts"
 import { CHART, KUBERNETES, MANIFESTS, renderChart, renderManifests, writeChartRules } from "./deployManifests.ts"
 import { compose, controlPlane, helm, kubernetesValidate, promtool, systemdAnalyze } from "./deployTools.ts"
-import { close, type Count, minutes, root, run, tests } from "./stages.ts"
+import { close, type Count, minutes, reportNotRun, root, run, tests, toCount } from "./stages.ts"
 
 const counts: Array<Count> = []
-const record = (passed: boolean): void => void counts.push(passed ? { passed: 1, failed: 0 } : { passed: 0, failed: 1 })
+const record = (passed: boolean): void => void counts.push(toCount(passed))
 const check = (name: string, command: string, ...args: ReadonlyArray<string>): void =>
   record(run(name, command, args, minutes(5)))
 
@@ -97,14 +97,16 @@ const files = (): void => {
 
 const unit = (): void => {
   const hasNamespaces = spawnSync("unshare", ["--map-root-user", "--mount", "true"]).status === 0
-  if (hasNamespaces && systemdAnalyze() !== null) runTests("the examples under the unit's restrictions", "unit.release.test.ts")
-  else console.log("\nthe unit's restrictions were not tested: that needs systemd-analyze and user namespaces")
+  if (hasNamespaces && systemdAnalyze() !== null) {
+    runTests("the examples under the unit's restrictions", "unit.release.test.ts")
+  } else reportNotRun("the tests of the unit's restrictions", "they need systemd-analyze and user namespaces")
 }
 
 const prepareControlPlane = (): boolean => {
   const bin = controlPlane()
-  if (bin === null) console.log("\nthe chart was not installed: micromamba is missing, or cannot fetch Kubernetes")
-  else addToPath(bin)
+  if (bin === null) {
+    reportNotRun("the tests that install the chart", "micromamba is missing, or cannot fetch Kubernetes")
+  } else addToPath(bin)
   return bin !== null
 }
 
@@ -137,7 +139,7 @@ const copyClosedContext = (folder: string): void => {
 const buildImage = (): boolean => {
   const base = docker("version") ? findBaseImage() : null
   if (base === null) {
-    console.log("\nthe image was not built: no Docker engine runs, or it has no base image (NODE_IMAGE names another)")
+    reportNotRun("the tests of the image", "no Docker engine runs, or it has no base image (NODE_IMAGE names another)")
     return false
   }
   // The image is kept, so that the next build reuses its layers.

@@ -20,8 +20,8 @@ if (!/^\d+$/.test(options.rounds)) refuse(`--rounds must be a whole number, not 
 const round = options.faults.split(",").map((name) =>
   FAULTS.find((fault) => fault.name === name) ?? refuse(`unknown fault "${name}": choose from ${names}`)
 )
-const program = prometheus() ?? refuse("this suite needs Prometheus: put the program prometheus on the PATH")
+const program = prometheus()
 const faults = Array.from({ length: Number(options.rounds) }, () => round).flat()
-close([await runStandby(program, faults, options.share ? "share" : "consumer")])
+close(program === null ? [] : [await runStandby(program, faults, options.share ? "share" : "consumer")])
 // librdkafka's clients of the dead source would keep the process alive.
 process.exit()

@@ -8,7 +8,7 @@
 # /mnt/shared/config for own files, "Kafka Server started" in the log. It does not have Connect, JMX, or the SSL_*_FILENAME
 # variables.
 #
-# Nothing is downloaded but Kafka's jars (scripts/kafka-jars.sh, through Maven): the shell, the everyday commands, the
+# Nothing is downloaded but Kafka's jars (scripts/jars.sh, through Maven): the shell, the everyday commands, the
 # C libraries and a Java made by jlink are this Linux machine's own. An image whose broker does not start gets no tag.
 set -eu
 root=$(CDPATH='' cd -- "$(dirname -- "$0")/.." && pwd -P)
@@ -32,7 +32,7 @@ trap 'exit 130' INT TERM
 quietly() { "$@" >"$work/log" 2>&1 || { tail -n 20 "$work/log" >&2; fail "the stand-in for $image could not be built (see the lines above): $1 failed."; }; }
 say image "$image cannot be pulled here: building a stand-in, which takes about a minute"
 
-kafka=$("$root/scripts/kafka-jars.sh" "${image#*:}")
+kafka=$("$root/scripts/jars.sh" kafka "${image#*:}")
 files="$work/files"
 mkdir -p "$files/usr/bin" "$files/usr/lib" "$files/lib64" "$files/etc/kafka/docker" "$files/etc/kafka/secrets" \
   "$files/opt/java" "$files/opt/kafka/bin" "$files/opt/kafka/config" "$files/opt/kafka/logs" "$files/opt/kafka/libs" \
@@ -64,7 +64,8 @@ chmod 755 "$files"/opt/kafka/bin/*.sh "$files/etc/kafka/docker/run"
 commands="bash sh cat chmod chown cp cut date dirname basename echo env expr false find grep head hostname id kill ln ls
   mkdir mktemp mv printf pwd readlink rm rmdir sed sleep sort stat tail tee test touch tr true uname uniq wc xargs awk"
 for name in $commands; do
-  from=$(command -v "$name") && from=$(readlink -f "$from") || continue
+  from=$(command -v "$name") || continue
+  from=$(readlink -f "$from") || continue
   # A shell's own word is no file; there is one of the same name.
   [ -f "$from" ] || from=$(readlink -f "/usr/bin/$name") || continue
   [ -f "$from" ] && cp "$from" "$files/usr/bin/$name"

@@ -88,7 +88,10 @@ export const exactlyOnceWorkerConfig = (name: string): Settings => ({
 })
 
 export const classPath = (): string => {
-  const jars = execFileSync(join(projectRoot, "scripts/mirror-maker-jars.sh"), { timeout: 600_000, encoding: "utf8" })
+  const jars = execFileSync(join(projectRoot, "scripts/jars.sh"), ["mirror-maker"], {
+    timeout: 600_000,
+    encoding: "utf8"
+  })
   // Without a logging backend, Connect is silent even when it fails.
   const logging = ["log4j-api", "log4j-core", "log4j-slf4j-impl"].map((name) =>
     join(projectRoot, ".tools/kafka", versions.kafka, "libs", `${name}-${versions.log4j}.jar`)

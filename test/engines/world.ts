@@ -35,7 +35,7 @@ const startProcess = (folder: string, command: string, args: ReadonlyArray<strin
 }
 
 const buildJob = async (engine: keyof typeof JOBS, folder: string) => {
-  const jars = (await run("sh", [join(projectRoot, "scripts/engine-jars.sh"), engine])).stdout.trim()
+  const jars = (await run("sh", [join(projectRoot, "scripts/jars.sh"), engine])).stdout.trim()
   const classPath = ["-cp", [folder, join(jars, "*")].join(delimiter)]
   const source = join(import.meta.dirname, `${JOBS[engine]}.java`)
   await run(findTool("javac"), [...JVM.map((flag) => `-J${flag}`), "-proc:none", ...classPath, "-d", folder, source])

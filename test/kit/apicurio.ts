@@ -17,7 +17,7 @@ export interface Apicurio {
 }
 
 export const startApicurio = async (): Promise<Apicurio> => {
-  const { stdout } = await promisify(execFile)("sh", [join(projectRoot, "scripts/apicurio-jars.sh")])
+  const { stdout } = await promisify(execFile)("sh", [join(projectRoot, "scripts/jars.sh"), "apicurio"])
   const ports = await takePorts(1)
   const reaper = startReaper(ports.map(portLock))
   const java = process.env["JAVA_HOME"] ? join(process.env["JAVA_HOME"], "bin/java") : "java"

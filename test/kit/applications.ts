@@ -21,7 +21,7 @@ const tool = (name: string): string => process.env["JAVA_HOME"] ? join(process.e
 const JVM = ["-Xmx384m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]
 
 const findJars = async (name: string): Promise<string> =>
-  join((await run(join(projectRoot, `scripts/${name}-jars.sh`), [], { timeout: 600_000 })).stdout.trim(), "*")
+  join((await run(join(projectRoot, "scripts/jars.sh"), [name], { timeout: 600_000 })).stdout.trim(), "*")
 
 /** Downloads the jars, and compiles a class into `folder`. Returns the class path. */
 const compile = async (folder: string, name: string, jars?: string): Promise<string> => {
@@ -65,7 +65,7 @@ export const buildJsonConverter = async (folder: string) => {
 
 /** Returns a function that starts the applications, with their state in `folder`. */
 export const buildApplications = async (folder: string, mainClass: "Applications" | "Invoices" = "Applications") => {
-  const classPath = await compile(folder, mainClass, "application")
+  const classPath = await compile(folder, mainClass, "applications")
 
   return async (cluster: Bootstrap): Promise<Applications> => {
     const ports = await takePorts(1)

@@ -5,7 +5,7 @@ import { join } from "node:path"
 import { projectRoot } from "./paths.ts"
 
 export interface BrokerSpec {
-  /** The folder of scripts/kafka-jars.sh: libs, formatted, perhaps broker.jsa. */
+  /** The folder of scripts/jars.sh: libs, formatted, perhaps broker.jsa. */
   readonly kafka: string
   /** Further options for Java; they come last. */
   readonly jvm: ReadonlyArray<string>

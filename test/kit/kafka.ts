@@ -30,7 +30,7 @@ export type { ClusterOptions, KafkaCluster } from "./clusterTypes.ts"
 const exec = promisify(execFile)
 
 const jarsOf = async (version: string): Promise<string> => {
-  const { stdout } = await exec(join(projectRoot, "scripts/kafka-jars.sh"), [version], { timeout: 600_000 })
+  const { stdout } = await exec(join(projectRoot, "scripts/jars.sh"), ["kafka", version], { timeout: 600_000 })
   return stdout.trim()
 }
 

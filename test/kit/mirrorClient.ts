@@ -12,7 +12,7 @@ export const readWithMirrorClient = async (
   target: Bootstrap,
   asked: { readonly source: string; readonly group: string; readonly offsetSyncs: string }
 ): Promise<ReadonlyArray<string>> => {
-  const { stdout: folder } = await run(join(projectRoot, "scripts/mirror-jars.sh"), [], { timeout: 300_000 })
+  const { stdout: folder } = await run(join(projectRoot, "scripts/jars.sh"), ["mirror"], { timeout: 300_000 })
   const libs = [join(folder.trim(), "*"), join(projectRoot, ".tools/kafka", versions.kafka, "libs/*")].join(":")
   const java = process.env["JAVA_HOME"] ? join(process.env["JAVA_HOME"], "bin/java") : "java"
   const { stdout } = await run(java, [

@@ -22,7 +22,7 @@ export const startWithMirrorMakerJars = async (
   settings: Readonly<Record<string, string>>,
   jvm: ReadonlyArray<string> = SMALL_JVM
 ): Promise<MirrorMaker> => {
-  const jars = await promisify(execFile)(join(projectRoot, "scripts/mirror-maker-jars.sh"), [], { timeout: 600_000 })
+  const jars = await promisify(execFile)(join(projectRoot, "scripts/jars.sh"), ["mirror-maker"], { timeout: 600_000 })
   const folder = makeWorkFolder("mirror-maker")
   const file = join(folder, "mm2.properties")
   writeFileSync(file, Object.entries(settings).map(([name, value]) => `${name} = ${value}\n`).join(""))

@@ -12,7 +12,6 @@ export const makeWorkFolder = (prefix: string): string => {
 }
 
 export interface Versions {
-  readonly node: string
   readonly kafka: string
   readonly kafkaOld: string
   /** The other versions that `npm test -- versions` runs. */

@@ -44,6 +44,7 @@ export const buildRelease = async (release: Release, parent: string): Promise<st
       throw new Error(`Could not read release ${release} from the git history. ${remedy}`, { cause })
     })
   await exec("tar", ["-xf", archive, "-C", folder])
+  // Up to 0.13.0, bin/onceover runs the Node in the folder that this file names.
   writeFileSync(join(folder, ".tools/node-bin"), dirname(process.execPath))
   await exec(process.execPath, [join(folder, "scripts/bundle.ts")])
   return join(folder, "bin/onceover")

@@ -22,7 +22,7 @@ it("the page's tests say how to get a browser, and fail", () => {
   // Only root installs a browser.
   writeFileSync(join(folder, "id"), "#!/bin/sh\necho 1000\n", { mode: 0o755 })
   symlinkSync("/bin/sh", join(folder, "sh"))
-  const { status, stdout } = run(["scripts/testPage.ts"], { PATH: folder, CHROMIUM: "" })
+  const { status, stdout } = run(["scripts/test.ts", "page"], { PATH: folder, CHROMIUM: "" })
   assert.match(stdout, /install one.*\n\n0 passed, 1 failed\n$/)
   assert.strictEqual(status, 1)
 })

@@ -4,14 +4,14 @@ import { cpSync, existsSync, globSync, mkdirSync, readFileSync, rmSync, writeFil
 import { join } from "node:path"
 import { afterAll, assert, beforeAll, it } from "vitest"
 import { SUITES } from "../../scripts/suites.ts"
+import { STAGES } from "../../scripts/testAll.ts"
 import { makeWorkFolder, projectRoot } from "../kit/paths.ts"
 
 const folder = makeWorkFolder("npm-scripts")
 
 beforeAll(() => {
   for (const name of ["test.sh", "bench.sh"]) cpSync(join(projectRoot, "scripts", name), join(folder, "scripts", name))
-  writeFileSync(join(folder, "scripts/setup.sh"), "echo setup $1")
-  writeFileSync(join(folder, "scripts/with-node.sh"), "shift; printf '%s\\n' \"$@\"")
+  writeFileSync(join(folder, "scripts/start.sh"), "printf '%s\\n' \"$@\"")
   mkdirSync(join(folder, "test"))
   writeFileSync(join(folder, "test/ledger.test.ts"), "")
 })
@@ -27,19 +27,23 @@ const run = (script: string, ...args: ReadonlyArray<string>) => {
 const listNames = (script: string): ReadonlyArray<string> =>
   run(script, "unknown").stderr.trim().split("\n").at(-1)!.trim().split(" ")
 
-const QUICK = ["setup --for-quick-tests", "scripts/test.ts", "quick"]
+const QUICK = ["--for-quick-tests", "scripts/test.ts", "quick"]
 
 it.each([
   { script: "test", args: [], lines: QUICK },
   { script: "test", args: ["test/modules/kafka/wire"], lines: [...QUICK, "test/modules/kafka/wire"] },
   { script: "test", args: ["ledger"], lines: [...QUICK, "ledger"] },
   { script: "test", args: ["-t", "two words"], lines: [...QUICK, "-t", "two words"] },
-  { script: "test", args: ["unit"], lines: ["setup --for-unit-tests", "scripts/test.ts", "unit"] },
-  { script: "test", args: ["long", "--shard=1/3"], lines: ["setup", "scripts/test.ts", "long", "--shard=1/3"] },
-  { script: "test", args: ["standby", "--share"], lines: ["setup", "scripts/testStandby.ts", "--share"] },
-  { script: "bench", args: ["--rounds", "1"], lines: ["setup", "bench/main.ts", "--rounds", "1"] },
-  { script: "bench", args: ["scale", "--publish"], lines: ["setup", "bench/scale.ts", "--publish"] },
-  { script: "bench", args: ["check", "--update"], lines: ["bench/micro/check.ts", "--update"] }
+  { script: "test", args: ["unit"], lines: ["--packages-only", "scripts/test.ts", "unit"] },
+  { script: "test", args: ["long", "--shard=1/3"], lines: ["--everything", "scripts/test.ts", "long", "--shard=1/3"] },
+  { script: "test", args: ["a.long.test.ts"], lines: ["--everything", "scripts/test.ts", "all", "a.long.test.ts"] },
+  { script: "test", args: ["all", "test/drill"], lines: ["--everything", "scripts/test.ts", "all", "test/drill"] },
+  { script: "test", args: ["all"], lines: ["--everything", "scripts/testAll.ts"] },
+  { script: "test", args: ["all", "--continue"], lines: ["--everything", "scripts/testAll.ts", "--continue"] },
+  { script: "test", args: ["standby", "--share"], lines: ["--everything", "scripts/testStandby.ts", "--share"] },
+  { script: "bench", args: ["--rounds", "1"], lines: ["--everything", "bench/main.ts", "--rounds", "1"] },
+  { script: "bench", args: ["scale", "--publish"], lines: ["--everything", "bench/scale.ts", "--publish"] },
+  { script: "bench", args: ["check", "--update"], lines: ["--packages-only", "bench/micro/check.ts", "--update"] }
 ])("$script $args runs $lines", ({ args, lines, script }) => {
   assert.deepStrictEqual(run(script, ...args), { status: 0, stderr: "", lines })
 })
@@ -58,6 +62,12 @@ it.each(["test", "bench"])(
 
 it("npm test lists every suite of scripts/suites.ts", () => {
   assert.includeMembers([...listNames("test")], Object.keys(SUITES))
+})
+
+it("npm test -- all runs every suite that is not part of another", () => {
+  const parts = ["all", "unit", "slice", "containers"]
+  const names = new Set(STAGES.map((stage) => stage.split(" ")[0]))
+  assert.sameMembers([...names, ...parts], [...listNames("test")])
 })
 
 it.each([

@@ -18,10 +18,9 @@ const runs = (): string => execFileSync(join(folder, "bin/onceover"), { encoding
 
 /** A clone whose program says what it is, and the bundle of it as it is now. */
 const clone = (): void => {
-  for (const path of ["bin/onceover", "scripts/with-node.sh", "scripts/sources.sh", "scripts/bundle.ts"]) {
+  for (const path of ["bin/onceover", "scripts/sources.sh", "scripts/bundle.ts"]) {
     cpSync(join(projectRoot, path), join(folder, path))
   }
-  write(".tools/node-bin", dirname(process.execPath))
   write("package.json", `{"type":"module"}`)
   write("package-lock.json", "{}")
   write("src/cli/main.ts", `console.log("sources")`)

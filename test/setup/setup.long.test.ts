@@ -79,8 +79,7 @@ const setup = (
   return { code: status, lines: stderr.trim().split("\n"), out: stdout }
 }
 
-/** Reports the fake commands' folder as Node's. The setup puts that first on the PATH, and the real one may hold npm and Maven. */
-const node = `case $* in *"dirname(process.execPath)"*) dirname "$0" ;; *) exec "${process.execPath}" "$@" ;; esac`
+const node = `exec "${process.execPath}" "$@"`
 const npm = "exit 0"
 const java = (version: string) => `echo 'openjdk version "${version}" 2025-01-01' >&2`
 
@@ -93,13 +92,40 @@ const withProject = (use: (folder: string) => void) => () => {
   }
 }
 
-describe("which Node runs us", () => {
-  for (const version of ["v26.0.0", "v26.15.1"]) {
-    it(`${version} does`, () => assert.strictEqual(lib(`node_fits ${version}`).code, 0))
+describe("the Node on the PATH", () => {
+  const start = (folder: string, command: string, made: Readonly<Record<string, string>>) => {
+    const bin = commands(folder, tools, made)
+    cpSync(join(projectRoot, "bin/onceover"), join(bin, "onceover"))
+    const { status, stderr, stdout } = spawnSync("/bin/sh", [command], {
+      cwd: folder,
+      env: { PATH: bin },
+      encoding: "utf8"
+    })
+    return [status, stdout, stderr.replace(/^\w+: /, "")]
   }
-  for (const version of ["v25.9.0", "v24.21.0", "v18.0.0", "v27.0.0", "v260.0.0", "", "none", "v26"]) {
-    it(`${version || "none"} does not`, () => assert.notStrictEqual(lib(`node_fits "${version}"`).code, 0))
-  }
+
+  describe.each(["scripts/setup.sh", "scripts/test.sh", "scripts/demo.sh", "bin/onceover"])("for %s", (command) => {
+    it(
+      "may not be older than 26",
+      withProject((folder) => {
+        const message = "Node.js v24.21.0 is too old; install Node.js 26 or newer.\n"
+        assert.deepStrictEqual(start(folder, command, { node: "echo v24.21.0", npm }), [1, "", message])
+      })
+    )
+
+    it(
+      "may not be missing",
+      withProject((folder) => {
+        const message = "node is not on the PATH; install Node.js 26 or newer.\n"
+        assert.deepStrictEqual(start(folder, command, {}), [1, "", message])
+      })
+    )
+  })
+
+  it.each([["v8.17.0", 1], ["v18.0.0", 1], ["v25.9.0", 1], ["v26.0.0", 0], ["v27.0.0", 0], ["v100.0.0", 0]])(
+    "at %s ends the check with %i",
+    (version, code) => assert.strictEqual(lib(`node() { echo ${version}; }; require_node`).code, code)
+  )
 })
 
 describe("the helpers of the setup", () => {
@@ -128,7 +154,7 @@ describe("the setup says in one sentence what to do", () => {
   it(
     "without npm",
     withProject((folder) => {
-      const { code, lines } = setup(folder, [], {})
+      const { code, lines } = setup(folder, [], { node })
       assert.deepStrictEqual([code, lines.length], [1, 1])
       assert.match(lines[0] ?? "", /npm is missing: install Node\.js with npm/)
     })
@@ -162,7 +188,7 @@ describe("the setup says in one sentence what to do", () => {
     })
   )
 
-  for (const purpose of ["--for-unit-tests", "--for-embedded-demo"]) {
+  for (const purpose of ["--packages-only", "--for-embedded-demo"]) {
     it(
       `but wants neither Java nor the add-on ${purpose}`,
       withProject((folder) => {
@@ -229,7 +255,7 @@ describe("the setup says in one sentence what to do", () => {
       const made = { node, npm, java: java("25.0.3"), mvn: "echo '[ERROR] no route'; exit 1" }
       const { code, lines } = setup(folder, [], made)
       assert.strictEqual(code, 1)
-      assert.match(lines.at(-1) ?? "", /Kafka \S+ could not be fetched through Maven/)
+      assert.match(lines.at(-1) ?? "", /kafka \S+ could not be fetched through Maven/)
       assert.isFalse(existsSync(join(folder, ".tools/kafka", versions.kafka)))
     })
   )
@@ -252,34 +278,22 @@ describe("the setup says in one sentence what to do", () => {
         encoding: "utf8"
       })
       assert.strictEqual(status, 1)
-      assert.match(stderr, /may not be installed from here: run "apt-get install libssl-dev" as root/)
+      assert.match(stderr, /could not be installed: run "apt-get install libssl-dev" as root/)
     })
   )
 })
 
 describe("bin/onceover", () => {
   it(
-    "says what to do if the clone was set up with an older Node",
-    withProject((folder) => {
-      const bin = commands(folder, [], { node: "echo v24.21.0" })
-      cpSync(join(projectRoot, "bin/onceover"), join(bin, "onceover"))
-      mkdirSync(join(folder, ".tools"))
-      writeFileSync(join(folder, ".tools/node-bin"), bin)
-      const { status, stderr } = spawnSync(join(bin, "onceover"), ["--version"], { encoding: "utf8" })
-      assert.strictEqual(status, 1)
-      assert.match(stderr, /Node\.js v24\.21\.0 is too old; run "npm run setup" in /)
-    })
-  )
-
-  it(
     "says what to do when nothing is set up, also through a link",
     withProject((folder) => {
+      rmSync(join(folder, "node_modules"), { recursive: true })
       mkdirSync(join(folder, "bin"))
       cpSync(join(projectRoot, "bin/onceover"), join(folder, "bin/onceover"))
       symlinkSync("bin/onceover", join(folder, "link"))
       const { status, stderr } = spawnSync(join(folder, "link"), ["--version"], { encoding: "utf8", cwd: "/" })
       assert.strictEqual(status, 1)
-      assert.match(stderr, /not set up yet: run "npm run setup" in .* first/)
+      assert.match(stderr, /not set up yet; run "npm run setup" in .* first/)
     })
   )
 })

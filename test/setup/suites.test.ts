@@ -48,7 +48,7 @@ it("CI runs each repeatable test for every commit, or in exactly one slice", () 
   const [release, local] = [listReleaseFiles(), listSuite("slice")]
   const slices = commits.map((commit) => chooseSlice(release, commit))
   const inCi = [...listSuite("quick"), ...listSuite("long"), ...SUITES.long.listContainerFiles(), ...slices.flat()]
-  const repeatable = listSuite("full").filter((file) => !file.endsWith(".fresh.test.ts"))
+  const repeatable = ["quick", "long", "release"].flatMap(listSuite).filter((file) => !file.endsWith(".fresh.test.ts"))
   const onContainers = globSync("testcontainers/*.test.ts", { cwd: projectRoot })
   assert.deepStrictEqual(inCi.toSorted(), [...repeatable, ...onContainers].toSorted())
   // Without a file, vitest would run the whole suite.

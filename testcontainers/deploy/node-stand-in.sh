@@ -1,9 +1,9 @@
 #!/bin/sh
 # Builds a stand-in for the Dockerfile's base image, for tests only, where that cannot be pulled. Needs root and Debian's debootstrap.
 #
-#   scripts/with-node.sh sh testcontainers/deploy/node-stand-in.sh IMAGE:TAG
+#   sh testcontainers/deploy/node-stand-in.sh IMAGE:TAG
 #
-# It has a minimal Debian 12, and this clone's Node with its headers and this machine's npm in /usr/local. Its npm installs the
+# It has a minimal Debian 12, and this machine's Node with its headers and npm in /usr/local. Its npm installs the
 # librdkafka add-on that the setup has built, as if that had been downloaded, so the image's build does not compile librdkafka.
 set -eu
 root=$(CDPATH='' cd -- "$(dirname -- "$0")/../.." && pwd -P)
@@ -39,6 +39,7 @@ chmod 755 "$files/usr/local/bin/npm"
 # ---- The add-on, packed as node-pre-gyp expects it. The archive cannot reach build/deps, so librdkafka itself goes into /usr/lib.
 addon=$root/node_modules/@confluentinc/kafka-javascript
 version=v$(node -p "require('$addon/package.json').version")
+# shellcheck disable=SC2016 # a template of JavaScript
 platform=$(node -p '`node-v${process.versions.modules}-${process.platform}-glibc-${process.arch}`')
 mkdir -p "$work/Release" "$files/opt/prebuilt/$version"
 cp "$addon"/build/Release/*.node "$work/Release/"

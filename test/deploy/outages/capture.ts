@@ -1,7 +1,7 @@
 /**
  * Records in scrapes.json what real processes export during outages of embedded clusters. It takes about five minutes:
  *
- *   sh scripts/with-node.sh node test/deploy/outages/capture.ts
+ *   node test/deploy/outages/capture.ts
  */
 import { Effect, Exit, Scope } from "effect"
 import { writeFileSync } from "node:fs"

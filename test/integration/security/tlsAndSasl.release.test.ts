@@ -62,7 +62,7 @@ const exec = promisify(execFile)
 
 /** A user for SCRAM, with Kafka's own tool. It takes one mechanism at a time, and a password without its own signs. */
 const addScramUser = async (user: string): Promise<void> => {
-  const jars = (await exec(join(projectRoot, "scripts/kafka-jars.sh"), [versions.kafka])).stdout.trim()
+  const jars = (await exec(join(projectRoot, "scripts/jars.sh"), ["kafka", versions.kafka])).stdout.trim()
   for (const mechanism of ["SCRAM-SHA-256", "SCRAM-SHA-512"]) {
     const config = `${mechanism}=[password=scram-secret]`
     const args = [

@@ -59,7 +59,8 @@ export const expectedFixtures = (): ReadonlyArray<Judged> =>
 
 /** Kafka's own classes read these files, now. Takes some seconds: one call for many files. */
 export const judgedByKafka = (files: ReadonlyArray<string>): ReadonlyArray<Judged> => {
-  const kafka = execFileSync(join(projectRoot, "scripts/kafka-jars.sh"), { encoding: "utf8", timeout: 600_000 }).trim()
+  const kafka = execFileSync(join(projectRoot, "scripts/jars.sh"), ["kafka"], { encoding: "utf8", timeout: 600_000 })
+    .trim()
   const program = join(fixtureFolder, "Batches.java")
   return parse(execFileSync("java", ["-cp", join(kafka, "libs/*"), program, "describe", ...files], {
     encoding: "utf8",

@@ -34,7 +34,7 @@ const javaErrors = (): ReadonlyArray<JavaError> => {
   const folder = mkdtempSync(join(tmpdir(), "onceover-errors-"))
   try {
     writeFileSync(join(folder, "ListErrors.java"), program)
-    const kafka = execFileSync(join(projectRoot, "scripts/kafka-jars.sh"), [versions.kafka], { encoding: "utf8" })
+    const kafka = execFileSync(join(projectRoot, "scripts/jars.sh"), ["kafka", versions.kafka], { encoding: "utf8" })
       .trim()
     const printed = execFileSync("java", ["-cp", `${kafka}/libs/*`, join(folder, "ListErrors.java")], {
       encoding: "utf8",
