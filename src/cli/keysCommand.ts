@@ -22,7 +22,7 @@ const describeKeys = (deletes: boolean, result: KeysResult): ReadonlyArray<strin
   const { count, derivedCopy, flow, keys, primary, standby, topic } = result
   if (count === 0) return [`flow ${flow}: no tombstone of ${topic} was lost between "${primary}" and "${standby}"`]
   return [
-    `flow ${flow}: ${topic} has ${pluralize(count, "key")} with a value on "${standby}" and no record on "${primary}"`,
+    `flow ${flow}: ${topic} has ${pluralize(count, "key")} with a value on "${standby}" and none on "${primary}"`,
     ...keys.map(({ key, partition }) => `  ${partitionName(derivedCopy ?? topic, partition)}: ${key}`),
     ...count > keys.length ? [`  and ${count - keys.length} more`] : [],
     describeOutcome(deletes, result)

@@ -10,6 +10,7 @@ import type { QueueItem, WaitReason } from "./queueItem.ts"
 import { type Skips, suggestSkip } from "./skips.ts"
 import { type Delivery, firstOffsetOf } from "./sources/delivery.ts"
 import { RecordBlocked, type TransformChain } from "./transforms/chain.ts"
+import { IncompleteKeyMask } from "./transforms/fields/unreadable.ts"
 import { RetriesExhausted } from "./transforms/retries.ts"
 import type { TransformOutcome } from "./transforms/transform.ts"
 
@@ -28,11 +29,14 @@ export const withBlockingFailures = <E>(
   { deadLetter, errorsTolerance }: LaneOptions<E>,
   chain: TransformChain | null
 ): TransformChain | null => {
-  if (chain === null || deadLetter !== null) return chain
+  if (chain === null) return chain
+  const mayLeaveOut = (error: Error): boolean => {
+    if (error instanceof IncompleteKeyMask) return false
+    return deadLetter !== null || (errorsTolerance === "all" && !(error instanceof RetriesExhausted))
+  }
   const block = (outcome: TransformOutcome): TransformOutcome => {
-    if (outcome.kind !== "failed" || outcome.retriable) return outcome
-    const maySkip = errorsTolerance === "all" && !(outcome.error instanceof RetriesExhausted)
-    return maySkip ? outcome : { ...outcome, retriable: true, error: new BlockingFailure(outcome.error) }
+    if (outcome.kind !== "failed" || outcome.retriable || mayLeaveOut(outcome.error)) return outcome
+    return { ...outcome, retriable: true, error: new BlockingFailure(outcome.error) }
   }
   return {
     ...chain,
@@ -46,6 +50,14 @@ export const withBlockingFailures = <E>(
 export const describeFailure = (delivery: Delivery, { error, offset, transform }: FailedRecord): string =>
   `transform "${transform}" failed on ${partitionNameOf(delivery)} offset ${offset}: ${error.message}`
 
+/** `why` follows the error's message. */
+const explainBlock = (error: Error): { readonly why: string; readonly fix: string } => {
+  if (error instanceof IncompleteKeyMask) return { why: "", fix: "Correct the mask" }
+  return error instanceof RetriesExhausted
+    ? { why: ", and there is no dead-letter topic", fix: "Restore the service that the transform calls" }
+    : { why: " (errors.tolerance is none and there is no dead-letter topic)", fix: "Correct the transform" }
+}
+
 /** Returns why the record waits, and reports it as rejected, because only the operator can help. */
 export const reportBlockingFailure = <E>(
   { events, reloadAdvice = "restart the flow", skips }: LaneOptions<E>,
@@ -53,9 +65,7 @@ export const reportBlockingFailure = <E>(
   failedRecord: FailedRecord
 ): WaitReason => {
   const { error, offset } = failedRecord
-  const [why, fix] = error instanceof RetriesExhausted
-    ? [", and there is no dead-letter topic", "Restore the service that the transform calls"]
-    : [" (errors.tolerance is none and there is no dead-letter topic)", "Correct the transform"]
+  const { fix, why } = explainBlock(error)
   const advice = {
     message: describeFailure(delivery, failedRecord) + why,
     remedies: [{ text: `${fix}, and ${reloadAdvice}` }]

@@ -28,7 +28,10 @@ const isOutageShared = (name: string, { peers, transformCalls }: FlowState): boo
 }
 
 /** The finding records-failing prints these commands too, but it ends with the restart that corrects the transform. */
-const REPLAY_DEAD_LETTERS = { text: "Then mirror the dead-lettered records of each topic with replay --dead-letters" }
+const REPLAY_DEAD_LETTERS = {
+  text:
+    "Then mirror the dead-lettered records of each topic with replay --dead-letters, or a compacted topic with replay --from earliest"
+}
 
 const describeBroken = (name: string): string =>
   `transform "${name}" has failed on every record since a process loaded it, so that one is not ready`

@@ -4,17 +4,12 @@
  * copy really has deleted keys.
  */
 import { Effect } from "effect"
-import { findMissedTombstones, needsKeyComparison, reportComparedKeys } from "../checks/failover/keyFindings.ts"
+import { findMissedTombstones, mayHaveDeletedKeys, reportComparedKeys } from "../checks/failover/keyFindings.ts"
 import { describeFinding } from "../flow/findings/finding.ts"
 import { planTombstoneCheck } from "../flow/state/comparisons.ts"
+import { makeProcessedReader } from "../progress/lag/processedOffsets.ts"
 import { mayDeriveKeys } from "../sync/configs/keyRelation.ts"
-import {
-  type CompactedTopic,
-  hasComparedStarts,
-  isMirrored,
-  readCompactedTopics,
-  renewCheck
-} from "../sync/configs/tombstones.ts"
+import { type CompactedTopic, isMirrored, readCompactedTopics, renewCheck } from "../sync/configs/tombstones.ts"
 import { toCheck } from "../sync/keys/compareLogs.ts"
 import { compareDerivedCopy } from "../sync/keys/derivedCopy.ts"
 import { Clusters, Control, Flow, Topics } from "./services.ts"
@@ -24,7 +19,8 @@ export const makeDeletedKeysStep = Effect.gen(function*() {
   const { config, flow, log, state } = yield* Flow
   const { controlLog } = yield* Control
   const { topics } = yield* Topics
-  const parts = { config, flow, clusters: yield* Clusters }
+  const clusters = yield* Clusters
+  const parts = { config, flow, clusters, readProcessed: yield* makeProcessedReader({ clusters, flow }) }
   const read = Effect.suspend(() =>
     readCompactedTopics(parts, controlLog.cached(), topics.list.filter((topic) => mayDeriveKeys(flow, topic)))
   )
@@ -45,9 +41,7 @@ export const makeDeletedKeysStep = Effect.gen(function*() {
   }
 
   const review = Effect.fnUntraced(function*(topic: CompactedTopic) {
-    if (topic.keys === "derived" && (needsKeyComparison(topic) || !hasComparedStarts(topic))) {
-      return yield* compare(topic)
-    }
+    if (topic.keys === "derived" && mayHaveDeletedKeys(topic)) return yield* compare(topic)
     // Nothing can show whether an untraceable copy has missed one, so that does not fail every run.
     for (const finding of findMissedTombstones(config.path, flow, [topic])) log("warn", describeFinding(finding))
     yield* renew(topic)

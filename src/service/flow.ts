@@ -19,6 +19,7 @@ import { watchAndStoreLag } from "../progress/lag/lastKnownEnds.ts"
 import { shareRefresh } from "../topics/sharedRefresh.ts"
 import { listCurrentCuts } from "../flow/state/cuts.ts"
 import { TOPIC_REFRESH } from "../topics/flowTopics.ts"
+import { listFailedTopics } from "./catchUp/leftOutRecords.ts"
 import { makeDeletedKeysStep } from "./deletedKeys.ts"
 import type { FlowHandle } from "./flowHandle.ts"
 import { followStoredGaps, makeGapBlocks } from "./gapCheck.ts"
@@ -229,17 +230,19 @@ const makeLastStep = Effect.gen(function*() {
 })
 
 const awaitCaughtUp = Effect.fnUntraced(function*(catchUp: CatchUp, progress: ProgressTracker) {
-  const { flow } = yield* Flow
-  const { controlLog: { read }, leadership } = yield* Control
+  const { config, flow, state } = yield* Flow
+  const { controlLog, leadership } = yield* Control
+  const { read } = controlLog
   const clusters = yield* Clusters
   const ledger = yield* Ledger
   const checkLogs = (yield* Truncations)?.finish ?? Effect.succeed([])
   // A partition that has no record after its gap looks caught up.
   const listGaps = Effect.sync((yield* makeGapBlocks).describeAll)
+  const listFailed = listFailedTopics({ clusters, config, controlLog, flow }, state, (yield* Topics).topics)
   yield* catchUp.awaitGoal(progress, {
     ...yield* Topics,
     lastStep: Effect.map(
-      Effect.all([checkLogs, yield* makeLastStep, listGaps, yield* makeDeletedKeysStep]),
+      Effect.all([checkLogs, yield* makeLastStep, listGaps, yield* makeDeletedKeysStep, listFailed]),
       (missed) => missed.flat()
     ),
     byLedger: ledger.progress,

@@ -24,7 +24,7 @@ import { unwrapThrown } from "../mirror/transforms/userErrors.ts"
 import { VERSION } from "../version.ts"
 import { checkTransforms } from "./brokenTransforms.ts"
 import { CatchUp } from "./catchUp/catchUp.ts"
-import { describeCaughtUp, listFailedTopics } from "./catchUp/leftOutRecords.ts"
+import { describeCaughtUp } from "./catchUp/leftOutRecords.ts"
 import { type FlowFailure, type OpenError, ServiceError } from "../flow/errors.ts"
 import { runFlow } from "./flow.ts"
 import type { FlowHandle } from "./flowHandle.ts"
@@ -312,9 +312,8 @@ const awaitCaughtUp = Effect.fnUntraced(function*(started: StartedFlow, running:
     running.flows.filter((one) => one.handle.state.state === "failed" || (one === started && state.state !== "stopped"))
   const ended = Effect.flatMap(Fiber.await(fiber), () => Effect.fail(makeServiceError([describeEnd()], listFailed())))
   const missed = yield* Effect.raceFirst(Deferred.await(catchUp.result), ended)
-  const messages = [...missed, ...listFailedTopics(handle, running.config.path)]
-  yield* Effect.annotateLogs(Effect.logInfo(describeCaughtUp(state, messages.length === 0)), { flow: flow.name })
-  return messages.map((message) => describeFailure(handle, message))
+  yield* Effect.annotateLogs(Effect.logInfo(describeCaughtUp(state, missed.length === 0)), { flow: flow.name })
+  return missed.map((message) => describeFailure(handle, message))
 })
 
 /** Completes when every flow has caught up. Fails if a flow failed permanently or could not mirror everything. */

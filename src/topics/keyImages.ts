@@ -37,15 +37,34 @@ const toStoredMask = (params: MaskParams): StoredKeyMask => {
 export const takeKeyFingerprint = (flow: MaskingFlow, topic: MirroredTopic): KeyFingerprint => {
   const masks = listTopicMasks(flow, topic.source, nameBeforeRouting(topic))
   const alternatives = listPartialKeyMasks(masks).slice(1)
-  return masks.filter((mask) => !alternatives.includes(mask))
-    .flatMap(({ params }) => params !== "public" && changesKey(params) ? [toStoredMask(params)] : [])
+  return masks.flatMap((mask): KeyFingerprint => {
+    const { params } = mask
+    if (params === "public") return []
+    if (changesKey(params) && !alternatives.includes(mask)) return [toStoredMask(params)]
+    const hashesFields = params.has("hash.fields") || params.get("replace.with") === "hash"
+    return hashesFields ? [{ key: "keep", secret: digestSecret(params.get("hash.secret") ?? "") }] : []
+  })
+}
+
+/** Empty if the copy has the source's keys. */
+export const listKeyMasks = (fingerprint: KeyFingerprint): ReadonlyArray<StoredKeyMask> =>
+  fingerprint.filter((mask) => mask.key !== "keep")
+
+/** The digests of its secrets. */
+export const listSecrets = (fingerprint: KeyFingerprint): ReadonlySet<string> =>
+  new Set(fingerprint.flatMap(({ secret }) => secret ?? []))
+
+/** Adding or removing a mask does not count. */
+export const isSecretReplaced = (earlier: KeyFingerprint, own: KeyFingerprint): boolean => {
+  const [before, now] = [listSecrets(earlier), listSecrets(own)]
+  return !before.isSubsetOf(now) && !now.isSubsetOf(before)
 }
 
 const findSecret = ({ transforms }: MaskingFlow, digest: string | null): string | undefined =>
   transforms.flatMap(({ params }) => params.get("hash.secret") ?? []).find((secret) => digestSecret(secret) === digest)
 
 export const hasSecretsOf = (flow: MaskingFlow, fingerprint: KeyFingerprint): boolean =>
-  fingerprint.every(({ secret }) => secret === null || findSecret(flow, secret) !== undefined)
+  listKeyMasks(fingerprint).every(({ secret }) => secret === null || findSecret(flow, secret) !== undefined)
 
 /** A secret that the flow lacks is replaced by a random one, so only the images that do not depend on it are right. */
 const toSpec = (flow: MaskingFlow, mask: StoredKeyMask): TransformSpec => {
@@ -67,6 +86,8 @@ export const makeImageFinder = (
   fingerprint: KeyFingerprint,
   schemas: SourceSchemas | null
 ): FindImage => {
-  const { apply } = makeChain(fingerprint.map((mask) => makeBuiltin(toSpec(flow, mask), undefined, schemas)))
+  const { apply } = makeChain(
+    listKeyMasks(fingerprint).map((mask) => makeBuiltin(toSpec(flow, mask), undefined, schemas))
+  )
   return (record) => apply({ ...record, value: null, partition: 0, sourceTopic: source, topic: target })
 }

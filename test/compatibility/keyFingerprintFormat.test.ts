@@ -7,9 +7,10 @@ import { takeKeyFingerprint } from "../../src/topics/keyImages.ts"
 const TOPIC = { source: "users", sourceId: "id", target: "east.users", partitions: 1 }
 const STORED = [
   `["key-fingerprints","east.users","users"]`,
-  `[[],[{"key":"hash","format":"bytes","secret":"1c21ad89447b357b8ec39a642a061b8b"}],` +
+  `[[{"key":"hash","format":"bytes","secret":"1c21ad89447b357b8ec39a642a061b8b"}],` +
   `[{"key":"fields","keep":["a.*","b"],"hashed":["id"],"secret":"1c21ad89447b357b8ec39a642a061b8b"}],` +
-  `[{"key":"fields","keep":["id"],"hashed":[],"secret":null}]]`
+  `[{"key":"fields","keep":["id"],"hashed":[],"secret":null}],` +
+  `[{"key":"keep","secret":"1c21ad89447b357b8ec39a642a061b8b"}]]`
 ] as const
 
 const takeFingerprint = (parameters: Readonly<Record<string, string>>) => {
@@ -20,11 +21,15 @@ const takeFingerprint = (parameters: Readonly<Record<string, string>>) => {
 
 it("keeps the bytes of a topic's key fingerprints", () => {
   const fingerprints = [
-    takeFingerprint({ key: "keep", keep: "id" }),
     takeFingerprint({ key: "hash", keep: "id" }),
     takeFingerprint({ key: "fields", keep: "b, a.*", "hash.fields": "id" }),
-    takeFingerprint({ key: "fields", keep: "id" })
+    takeFingerprint({ key: "fields", keep: "id" }),
+    takeFingerprint({ key: "keep", "hash.fields": "id" })
   ]
   assert.deepStrictEqual(planKeyFingerprints(TOPIC, fingerprints), STORED)
   assert.deepStrictEqual(listKeyFingerprints(new Map([STORED]), TOPIC), fingerprints)
+  assert.deepStrictEqual(planKeyFingerprints(TOPIC, [takeFingerprint({ key: "keep", keep: "id" })]), [
+    STORED[0],
+    "[[]]"
+  ])
 })

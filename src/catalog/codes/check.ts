@@ -146,7 +146,7 @@ export const CHECK_FINDINGS = {
     ...RUN,
     severity: "problem",
     about:
-      "A mask or a predicate has failed on every record of a topic that `check` gave it, up to 100 at each end of the topic's longest partition. The message has the first error, which never quotes a record. The flow would mirror its other topics. Correct the mask, or give the topic an [entry of its own](transforms.md#many-topics)."
+      "A mask or a predicate has failed on every record of a topic that `check` gave it, up to 100 at each end of the topic's longest partition. Or the flow has yet to mirror one whose [key the mask does not cover](transforms.md#keys). The message has the first error, which never quotes a record. The flow would mirror its other topics. Correct the mask, or give the topic an [entry of its own](transforms.md#many-topics)."
   },
   "transform-fails-on-some": {
     ...RUN,

@@ -74,7 +74,7 @@ export const CONFIG_FINDINGS = {
     headline: ({ target, topics }) => `"${target}" still has deleted keys of ${topics}`,
     remedy: "List them with the command keys, which prints how to remove them",
     about:
-      "Keys of a compacted topic have a value on the standby and no record on the primary, so they would come back at a failover. Stop the topic's producers, and write the tombstones again with `onceover keys --delete`. For a [derived copy](mirrored.md#deleted-keys), stop or pause the flow instead. If the producers cannot stop before a `reverse`, run it with `--allow deleted-keys`, and delete the keys at the failback."
+      "Keys of a compacted topic have a value on the standby and none on the primary, so they would come back at a failover. Their tombstones have expired, or were dead-lettered or skipped. Stop the topic's producers, and write the tombstones again with `onceover keys --delete`. For a [derived copy](mirrored.md#deleted-keys), stop or pause the flow instead. If the producers cannot stop before a `reverse`, run it with `--allow deleted-keys`, and delete the keys at the failback."
   },
   "clusters-irreversible": {
     ...APPLICATION,

@@ -164,7 +164,7 @@ export const GUARD_FINDINGS = {
     ...RUN,
     severity: "problem",
     about:
-      "The flow leaves out a topic whose copy was written with another mask of the key, because a key's new records and its tombstone would miss its earlier records. The copy stores the method, `key.format`, the paths of `key: fields`, and a fingerprint of `hash.secret`. A changed format or path is accepted if it gives the topic's oldest and newest keys the same masked keys. Restore the settings, or stop every process and delete the copy, which the flow then refills. After a change of `hash.secret`, the printed steps also delete the copies that have only hashed fields, so that they join again."
+      "The flow leaves out a topic whose copy was written with another mask of the key, or whose fields were hashed with another `hash.secret`. New records and tombstones would miss the earlier records, or would not join with them. The copy stores the method, `key.format`, the paths of `key: fields`, and a fingerprint of `hash.secret`. A changed format or path is accepted if it gives the topic's oldest and newest keys the same masked keys. A copy of 0.13.0 has stored nothing, so it adopts the file's masks, unless a sample shows that its records have other keys. While one copy speaks against a secret, and none is known to have it, no other copy adopts it. Restore the settings, or stop every process and delete the copies, which the flow then refills."
   },
   "order-not-kept": {
     ...RUN,

@@ -31,8 +31,8 @@ export const reportDeletedKeys = (file: string, flow: ResolvedFlow, topic: strin
   makeFinding(
     "deleted-keys",
     aboutTopic(topic),
-    `${topic} has ${pluralize(count, "key")} with a value on "${flow.target}" and no record on "${flow.source}". ` +
-      "Either the topic was purged, or the log cleaner has removed the tombstones before they were mirrored",
+    `${topic} has ${pluralize(count, "key")} with a value on "${flow.target}" and none on "${flow.source}". ` +
+      "The topic was purged, the log cleaner has removed the tombstones before they were mirrored, or the flow has left them out",
     {
       records: count,
       remedies: [{
@@ -63,6 +63,10 @@ export const reportComparedKeys = (file: string, flow: ResolvedFlow, topic: Comp
 
 export const needsKeyComparison = (topic: CompactedTopic): boolean =>
   topic.check.deletedKeys > 0 || isCheckExpired(topic, topic.readAtMs)
+
+/** Also counts a purge, which deletes keys without tombstones. */
+export const mayHaveDeletedKeys = (topic: CompactedTopic): boolean =>
+  needsKeyComparison(topic) || !hasComparedStarts(topic)
 
 const reportUncompared = (file: string, flow: ResolvedFlow, topic: CompactedTopic, reason: string): Finding => {
   const message = `${reason}, so keys that were deleted on "${flow.source}" may still have a value on "${flow.target}"`

@@ -1,6 +1,7 @@
 /** The findings about records that the flow has processed, and that the target lacks all the same. Pure. */
 import { offsetModeOf } from "../../config/offsetMode.ts"
 import { type CommandWords, makeCommand, makeFullReplay } from "../../flow/findings/commandText.ts"
+import { adviseOnDeadLetters } from "../../flow/findings/deadLetterRemedy.ts"
 import { pluralize } from "../../util/plural.ts"
 import { sum } from "../../util/sum.ts"
 import { formatTime } from "../../util/text.ts"
@@ -10,6 +11,7 @@ import { inOrder } from "../../flow/findings/remedy.ts"
 import { type CopyChange, listUncomparedChanges } from "../../sync/configs/changedCopies.ts"
 import { findLastGeneration } from "../../flow/state/replays.ts"
 import { listSourcePartitions } from "../../topics/selectTopics.ts"
+import { CLEANUP_POLICY } from "../../topics/topicLimits.ts"
 import { adviseOnDestructive } from "./configFindings.ts"
 import { type FailoverSnapshot, listUsedTopics, type TopicSnapshot } from "./snapshot.ts"
 import type { FlowTopic } from "./topicInventory.ts"
@@ -21,10 +23,11 @@ export interface LeftOutRecords {
   readonly skipped: number
 }
 
-const makeNextReplay = ({ file, flow, inventory, records }: TopicSnapshot, topic: string): CommandWords => {
-  const partitions = inventory.topics.filter(({ source }) => source === topic).flatMap(listSourcePartitions)
-  return makeFullReplay(file, flow.name, topic, findLastGeneration(records, partitions))
-}
+const findLastReplay = ({ inventory, records }: TopicSnapshot, topic: string): number =>
+  findLastGeneration(records, inventory.topics.filter(({ source }) => source === topic).flatMap(listSourcePartitions))
+
+const makeNextReplay = (snapshot: TopicSnapshot, topic: string): CommandWords =>
+  makeFullReplay(snapshot.file, snapshot.flow.name, topic, findLastReplay(snapshot, topic))
 
 /** Empty with equal offsets, where no offset can be written twice. */
 export const adviseReplay = (snapshot: TopicSnapshot, topic: string, goal: string): ReadonlyArray<Remedy> => {
@@ -33,16 +36,30 @@ export const adviseReplay = (snapshot: TopicSnapshot, topic: string, goal: strin
   return [{ text, command: makeNextReplay(snapshot, topic) }]
 }
 
-const reportLeftOut = ({ file, flow }: TopicSnapshot, topic: string, partitions: ReadonlyArray<LeftOutRecords>) => {
+type LeftOutSnapshot = TopicSnapshot & Partial<Pick<FailoverSnapshot, "configs">>
+
+/** On either cluster. Null if the snapshot lacks the topic's configs. */
+const checkIsCompacted = ({ configs }: LeftOutSnapshot, topic: string): boolean | null => {
+  const plan = configs && knownOr(configs, null)?.topics.find(({ source }) => source === topic)?.plan
+  const policies = plan && knownOr(plan, null)?.pairs.get(CLEANUP_POLICY)
+  if (policies === undefined) return null
+  return [policies.source, policies.target].some(({ value }) => value?.includes("compact") === true)
+}
+
+const reportLeftOut = (snapshot: LeftOutSnapshot, topic: string, partitions: ReadonlyArray<LeftOutRecords>) => {
+  const { file, flow } = snapshot
   const deadLettered = sum(partitions.map((one) => one.deadLettered))
   const skipped = sum(partitions.map((one) => one.skipped))
   const records = deadLettered + skipped
   const causes = [...deadLettered > 0 ? ["dead-lettered"] : [], ...skipped > 0 ? ["skipped"] : []].join(" or ")
   const message = `"${flow.target}" lacks ${pluralize(records, "record")} of ${topic} that the flow has ${causes}`
-  const command = makeCommand("replay", file, { flow: flow.name, topic, "dead-letters": true, yes: true })
-  const remedies = deadLettered > 0
-    ? [{ text: "To mirror the dead-lettered ones once their cause is fixed", command }]
-    : []
+  const replay = adviseOnDeadLetters(
+    "To mirror the dead-lettered ones once their cause is fixed",
+    flow,
+    { topic, isCompacted: checkIsCompacted(snapshot, topic), lastGeneration: findLastReplay(snapshot, topic) },
+    (options) => makeCommand("replay", file, { flow: flow.name, ...options })
+  )
+  const remedies = deadLettered > 0 ? [replay] : []
   return makeFinding("records-left-out", aboutTopic(topic), message, {
     records,
     remedies,
@@ -50,7 +67,7 @@ const reportLeftOut = ({ file, flow }: TopicSnapshot, topic: string, partitions:
   })
 }
 
-export const assessLeftOut = (snapshot: TopicSnapshot, all: ReadonlyArray<LeftOutRecords>): ReadonlyArray<Finding> =>
+export const assessLeftOut = (snapshot: LeftOutSnapshot, all: ReadonlyArray<LeftOutRecords>): ReadonlyArray<Finding> =>
   [...Map.groupBy(all.filter(({ deadLettered, skipped }) => deadLettered + skipped > 0), ({ topic }) => topic)]
     .map(([topic, partitions]) => reportLeftOut(snapshot, topic, partitions))
 

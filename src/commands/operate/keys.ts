@@ -25,7 +25,7 @@ export interface KeysResult {
   readonly standby: string
   /** Present if the copy's keys are masked, filtered or placed by key. `keys` are then those of this topic, and it gets the tombstones. */
   readonly derivedCopy?: string
-  /** How many keys have a value on the standby, and no record on the primary. */
+  /** How many keys have a value on the standby, and none on the primary. */
   readonly count: number
   /** The first of them. */
   readonly keys: ReadonlyArray<{ readonly partition: number; readonly key: string }>

@@ -4,6 +4,7 @@
  */
 import { Effect } from "effect"
 import { lengthOf } from "../../kafka/group/fetch/rangeReader.ts"
+import { IncompleteKeyMask } from "../../mirror/transforms/fields/unreadable.ts"
 import { RetriesExhausted } from "../../mirror/transforms/retries.ts"
 import { contains, endOf } from "../../util/offsetRanges.ts"
 import type { Rec } from "../../kafka/wire/batch/records.ts"
@@ -53,7 +54,8 @@ export const countBacklog = Effect.fnUntraced(function*(
       },
       skip: (record, outcome) => {
         if (outcome.kind !== "failed") return
-        const isUnaccounted = outcome.error instanceof RetriesExhausted && !isDeadLettered(record)
+        const isNeverSkipped = outcome.error instanceof RetriesExhausted || outcome.error instanceof IncompleteKeyMask
+        const isUnaccounted = isNeverSkipped && !isDeadLettered(record)
         if (outcome.retriable || !comparison.toleratesFailures || isUnaccounted) missing++
       }
     })

@@ -2,6 +2,7 @@
 import { Effect } from "effect"
 import type { Rec } from "../../kafka/wire/batch/records.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
+import { IncompleteKeyMask } from "../../mirror/transforms/fields/unreadable.ts"
 import { RetriesExhausted } from "../../mirror/transforms/retries.ts"
 import { summarizeError } from "../../mirror/transforms/userErrors.ts"
 import { contains } from "../../util/offsetRanges.ts"
@@ -49,9 +50,9 @@ export const scanSource = Effect.fnUntraced(function*(
   const countOptional = (record: Rec): void => {
     if (!isUnprocessed(source, record.offset) && !contains(source.copies ?? [], record.offset)) countSkipped(record)
   }
-  /** The flow never skips a record that has used up its retries. */
+  /** The flow never skips a record that has used up its retries, or whose key the mask does not cover. */
   const isUnaccounted = (record: Rec, error: Error): boolean =>
-    error instanceof RetriesExhausted &&
+    (error instanceof RetriesExhausted || error instanceof IncompleteKeyMask) &&
     deadLetters?.has({ topic, partition, offset: record.offset }, digestParts(record, true)) !== true
   yield* readExpected(comparison.source, source, {
     keep: (targetTopic, record, loopedBack) => {

@@ -1,4 +1,4 @@
-/** What has determined the keys in each copy. A route without a record here was last written by a release up to 0.13.0. Pure. */
+/** What has determined the keys and hashes in each copy. A route without a record here was last written by a release up to 0.13.0. Pure. */
 import { Schema } from "effect"
 import { json, Text, TwoParts } from "../control/fields.ts"
 import { type ControlRecord, type ControlRecords, defineKind, withTopic } from "../control/recordKind.ts"
@@ -15,14 +15,19 @@ const StoredKeyMask = Schema.Union([
 ])
 export type StoredKeyMask = typeof StoredKeyMask.Type
 
-/** The masks that change a topic's keys, in order. It is empty if the copy has the source's keys. */
-export type KeyFingerprint = ReadonlyArray<StoredKeyMask>
+/** A mask that hashes only fields of the value. Those join with the keys and fields of other copies. */
+const StoredFieldMask = Schema.Struct({ key: Schema.Literal("keep"), secret: Text })
+
+const KeyFingerprint = Schema.Array(Schema.Union([StoredKeyMask, StoredFieldMask]))
+
+/** The masks that change a topic's keys or hash its fields, in order. */
+export type KeyFingerprint = typeof KeyFingerprint.Type
 
 /** [target topic, source topic]: the fingerprints that were found to give the keys of this copy, oldest first. */
 export const KeyFingerprintRecord = defineKind(
   "key-fingerprints",
   TwoParts,
-  json(Schema.Array(Schema.Array(StoredKeyMask))),
+  json(Schema.Array(KeyFingerprint)),
   withTopic("target topic", 0)
 )
 

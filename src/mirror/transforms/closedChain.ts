@@ -11,6 +11,7 @@ import { findMaskEntries } from "../../config/maskTable.ts"
 import { isMask } from "../../config/transforms.ts"
 import type { TransformSpec } from "../../config/types.ts"
 import type { TransformChain } from "./chain.ts"
+import { IncompleteKeyMask } from "./fields/unreadable.ts"
 import { listPartialKeyMasks, listTopicMasks } from "./topicTransforms.ts"
 import type { ApplyStep, MaskTrail, MirrorRecord, TransformOutcome } from "./transform.ts"
 
@@ -38,8 +39,7 @@ export const leaveTrail = (apply: ApplyStep, spec: TransformSpec): ApplyStep => 
 const UNSELECTED = "no mask selects the record, and the file does not exempt it. Correct the mask's predicate, " +
   "add a mask for such records, or drop them with a Filter"
 
-const REAL_KEY =
-  "the mask changes the keys in this topic, but does not select the record, which would have its real key. " +
+const REAL_KEY = "would stay real, because the mask changes the keys in this topic, but does not select the record. " +
   "Correct or remove the mask's predicate, or drop such records with a Filter"
 
 interface TopicPlan {
@@ -68,15 +68,15 @@ export const closeChain = (chain: TransformChain, specs: ReadonlyArray<Transform
     return plan
   }
 
-  const findBreach = ({ hasMaskedKey, keyMasks, state }: MaskTrail): string | null => {
+  const findBreach = ({ hasMaskedKey, keyMasks, state }: MaskTrail): Error | null => {
+    if (keyMasks.length > 0 && !hasMaskedKey) return new IncompleteKeyMask(REAL_KEY)
     const isNamed = state === "handled" || (state === "unselected" && exemptsUnselected)
-    if (!isNamed) return UNSELECTED
-    return keyMasks.length > 0 && !hasMaskedKey ? REAL_KEY : null
+    return isNamed ? null : new Error(UNSELECTED)
   }
 
   const judge = (outcome: TransformOutcome, trail: MaskTrail, transform: string): TransformOutcome => {
     const breach = outcome.kind === "keep" ? findBreach(trail) : null
-    return breach === null ? outcome : { kind: "failed", transform, retriable: false, error: new Error(breach) }
+    return breach === null ? outcome : { kind: "failed", transform, retriable: false, error: breach }
   }
 
   return {

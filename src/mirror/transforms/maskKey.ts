@@ -12,7 +12,7 @@ import { JSON_BYTES, opensContainer, skipSpace } from "./fields/jsonScanner.ts"
 import { parseKeptPath } from "./fields/paths.ts"
 import { FieldRules, NO_OBSERVER, type PathObserver, type RuleOptions } from "./fields/rules.ts"
 import type { SourceSchemas } from "./fields/sourceSchemas.ts"
-import { UnreadableDocument } from "./fields/unreadable.ts"
+import { IncompleteKeyMask, UnreadableDocument } from "./fields/unreadable.ts"
 import { findPrefixHeader } from "./fields/wireFormat.ts"
 import type { MirrorRecord } from "./transform.ts"
 
@@ -42,7 +42,8 @@ const describeNarrowField = (path: string, kind: HashKind): string =>
   }) that the hashes of different keys ` +
   `could become equal. Set key: fields, and list that field in keep and the key's other fields in hash.fields. ${EARLIER_COPY}`
 
-class UnhashableKey extends UnreadableDocument {}
+const isMalformed = (error: unknown): error is UnreadableDocument =>
+  error instanceof UnreadableDocument && !(error instanceof IncompleteKeyMask)
 
 /** It fails only after the whole key is read, because other data may start like a document. */
 const makeKeyReader = (options: RuleOptions, schemas: SourceSchemas | null, allowsNarrow = false): MaskKey => {
@@ -59,7 +60,7 @@ const makeKeyReader = (options: RuleOptions, schemas: SourceSchemas | null, allo
     problems.length = 0
     rules.observer = observer
     const masked = readDocument(rules, findDocument(record, "key", key, schemas))
-    if (problems[0] !== undefined) throw new UnhashableKey(problems[0])
+    if (problems[0] !== undefined) throw new IncompleteKeyMask(problems[0])
     return masked
   }
 }
@@ -72,7 +73,7 @@ const makeFieldsKey: MakeKeyMask = (options, schemas) => {
   return (record, key, observer) => {
     hasUnnamed = false
     const masked = readMasked(record, key, observer)
-    if (!masked.equals(readWhole(record, key, NO_OBSERVER)) || hasUnnamed) throw new UnreadableDocument(UNNAMED_FIELD)
+    if (!masked.equals(readWhole(record, key, NO_OBSERVER)) || hasUnnamed) throw new IncompleteKeyMask(UNNAMED_FIELD)
     return masked
   }
 }
@@ -90,8 +91,8 @@ const isText = (key: Buffer): boolean => !key.some(isControl) && isUtf8(key)
 
 /** A hash in hexadecimal digits would be unreadable for the consumers of any key but a text. */
 const requireText = (key: Buffer): void => {
-  if (!isText(key)) throw new UnreadableDocument(UNSTATED_BYTES)
-  if (opensContainer(key[skipSpace(key, 0)] ?? 0) && isJson(key)) throw new UnreadableDocument(UNSTATED_JSON)
+  if (!isText(key)) throw new IncompleteKeyMask(UNSTATED_BYTES)
+  if (opensContainer(key[skipSpace(key, 0)] ?? 0) && isJson(key)) throw new IncompleteKeyMask(UNSTATED_JSON)
 }
 
 /** A string gets the hash that it has as a field, whether it is plain text, JSON or serialized with a schema. */
@@ -105,8 +106,8 @@ const makeDetectedKey = (format: "unstated" | "bytes"): MakeKeyMask => (options,
     try {
       if (hasKeySchema(record, key, schemas)) return hashFields(record, key)
     } catch (error) {
-      const onlyStartsLikeId = error instanceof UnreadableDocument && !(error instanceof UnhashableKey)
-      if (!onlyStartsLikeId) throw error
+      // Other bytes may start like a schema id.
+      if (!isMalformed(error)) throw error
     }
     if (format === "unstated") requireText(key)
     const masked = Buffer.from(hash(key))
@@ -191,7 +192,7 @@ export const makeKeyMask = (params: MaskParams, options: RuleOptions, schemas: S
     try {
       return maskKey(record, key, observer)
     } catch (error) {
-      throw error instanceof UnreadableDocument ? new UnreadableDocument(error.problem, "key") : error
+      throw isMalformed(error) ? new UnreadableDocument(error.problem, "key") : error
     }
   }
 }

@@ -96,7 +96,7 @@ const gatherFacts = (
 }
 
 /** Takes this process's own facts. */
-const addOtherProcesses = (own: SummaryFacts, state: FlowState): SummaryFacts => {
+const addOtherProcesses = (own: SummaryFacts, { flow: resolved, state }: ReportedHandle): SummaryFacts => {
   const { flow, makeCommand, wallMs } = own
   const { leftOut, peers } = state
   // After a failover the leader's tasks have nothing to do, and keep the last result that they had in the source's outage.
@@ -107,7 +107,7 @@ const addOtherProcesses = (own: SummaryFacts, state: FlowState): SummaryFacts =>
   return {
     ...own,
     flow: describeWholeFlow(flow, { peers, problems, isCutOff: isCutOff(own, "target") }),
-    problems: [...own.problems, ...problems, ...findLeftOut(periods, flow.target, makeCommand)]
+    problems: [...own.problems, ...problems, ...findLeftOut(periods, resolved, makeCommand)]
   }
 }
 
@@ -119,7 +119,7 @@ export const reportStatus = (handles: ReadonlyArray<ReportedHandle>, service: Re
   flows: handles.map((handle) => {
     const clusters = checkConditions(handle, handles, service.config, service.wallMs)
     const flow = { ...describeFlow(handle, service.wallMs), ...clusters }
-    const facts = addOtherProcesses(gatherFacts(handle, flow, service, handles), handle.state)
+    const facts = addOtherProcesses(gatherFacts(handle, flow, service, handles), handle)
     return { ...facts.flow, summary: summarizeFlow(facts) }
   })
 })

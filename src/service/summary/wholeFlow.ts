@@ -1,10 +1,12 @@
 /** Adds what the other processes have reported to this process's status of a flow, and marks what it cannot know. Pure. */
 import { findDefinition } from "../../catalog/catalog.ts"
+import type { ResolvedFlow } from "../../config/types.ts"
 import { type LeftOutTopic, QUIET_MINUTES } from "../../flow/status/leftOut.ts"
 import { type FlowPeers, hasPeers, type PeerFinding } from "../../flow/status/peers.ts"
 import { type OpenFinding, selectBlocking } from "../../flow/status/problems.ts"
 import { describeBlock, describeBlockage } from "../../flow/status/statusDocument.ts"
 import { GROUPS_TASK } from "../../flow/status/taskAges.ts"
+import { adviseOnDeadLetters } from "../../flow/findings/deadLetterRemedy.ts"
 import { aboutTopic, makeFinding, nameSubject } from "../../flow/findings/finding.ts"
 import { inOrder, toAdviceStatus } from "../../flow/findings/remedy.ts"
 import { partitionNameOf } from "../../kafka/wire/partitionName.ts"
@@ -30,7 +32,7 @@ export const selectPeerProblems = (
 /** One problem for each topic, whichever processes leave its records out. */
 export const findLeftOut = (
   all: ReadonlyArray<LeftOutTopic>,
-  target: string,
+  flow: ResolvedFlow,
   makeCommand: SummaryFacts["makeCommand"]
 ): ReadonlyArray<OpenFinding> =>
   [...Map.groupBy(all, ({ topic }) => topic)].map(([topic, periods]) => {
@@ -42,12 +44,14 @@ export const findLeftOut = (
         `The log of the flow's processes has each error. Fix its cause. This ends once no record of the topic has been left out for ${QUIET_MINUTES} minutes`
     }
     const recover = isDeadLettered
-      ? {
-        text: "To mirror those records then",
-        command: makeCommand("replay", { topic, "dead-letters": true, yes: true })
-      }
+      ? adviseOnDeadLetters(
+        "To mirror those records then",
+        flow,
+        { topic, isCompacted: null, lastGeneration: 0 },
+        (options) => makeCommand("replay", options)
+      )
       : {
-        text: `To list the records that "${target}" lacks`,
+        text: `To list the records that "${flow.target}" lacks`,
         command: makeCommand("verify", { topics: topic.replaceAll(".", "[.]") })
       }
     const message = `${countOf(records, "record")} of ${topic} could not be mirrored, and were ${fate}`

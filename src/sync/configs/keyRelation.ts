@@ -9,14 +9,14 @@ import { type Identities, readIdentities } from "../../flow/state/identities.ts"
 import { indexRoutes } from "../../flow/state/routes.ts"
 import { nameBeforeRouting } from "../../mirror/transforms/routed.ts"
 import { type TopicTransform, traceTransforms } from "../../mirror/transforms/topicTransforms.ts"
-import { takeKeyFingerprint } from "../../topics/keyImages.ts"
+import { listKeyMasks, takeKeyFingerprint } from "../../topics/keyImages.ts"
 import type { MirroredTopic } from "../../topics/selectTopics.ts"
 import { loopsBack, mayWriteTo } from "../../topics/topology.ts"
 
 /**
  * - same: the copy should have exactly the source's keys, in the same partitions.
  * - derived: each of its keys is the image of one of the source's, in any partition. A filter may have left others out.
- * - untraceable: its keys are masked, and a module, a split or another writer hides which source key each belongs to.
+ * - untraceable: it is masked, and a module, a split or another writer hides which source key each belongs to.
  */
 export type KeyRelation = "same" | "derived" | "untraceable"
 
@@ -25,9 +25,14 @@ const PASSING_TYPES: ReadonlyArray<string> = ["InsertHeader", "DropHeaders", "Re
 
 const keepsKeys = (spec: TransformSpec): boolean => PASSING_TYPES.includes(spec.type) && !masksKey(spec)
 
+const hasMask = ({ transforms }: ResolvedFlow): boolean => transforms.some(({ type }) => type === "Mask")
+
+/** Such a flow only reads its source, so its copies count as derived even if they have the source's keys. */
+const isMaskedExport = (flow: ResolvedFlow): boolean => hasMask(flow) && !flow.isFailoverEnabled
+
 /** A router or a module counts for every topic of the flow, because it may add another topic's keys to this one's copy. */
 const passesKeys = (flow: ResolvedFlow, { source, target }: MirroredTopic): boolean =>
-  !flow.transforms.some(mayReroute) && !isPlacedByKey(flow) &&
+  !flow.transforms.some(mayReroute) && !isPlacedByKey(flow) && !isMaskedExport(flow) &&
   traceTransforms(flow, target).every(({ selects, spec }) => selects === "none" || keepsKeys(spec)) &&
   (flow.schemas?.mode !== "translate-ids" || source === target)
 
@@ -44,9 +49,9 @@ export const hasSameKeys = (config: ResolvedConfig, flow: ResolvedFlow, topic: M
 const dropsTombstones = ({ spec: { negate, predicate, type } }: TopicTransform): boolean =>
   type === "Filter" && predicate?.type === "RecordIsTombstone" && !negate
 
-/** True for the topics of a flow that has a `Mask` or places by key, unless their keys pass as they are. */
+/** True for the topics of a flow that has a `Mask` or places by key, unless their keys pass as they are to a standby. */
 export const mayDeriveKeys = (flow: ResolvedFlow, topic: MirroredTopic): boolean =>
-  (isPlacedByKey(flow) || flow.transforms.some(({ type }) => type === "Mask")) && !passesKeys(flow, topic) &&
+  (isPlacedByKey(flow) || hasMask(flow)) && !passesKeys(flow, topic) &&
   !traceTransforms(flow, nameBeforeRouting(topic)).some(dropsTombstones)
 
 /** The offsets of a copy to which groups may move must all hold mirrored records. */
@@ -71,6 +76,6 @@ export const makeKeyRelation = (
     const isSplit = flow.transforms.some(isUserCode) || topic.otherTargets !== undefined
     const isShared = topic.use !== undefined || isMerged(topic) || hasOtherFlow(config, flow, topic)
     if (!isSplit && !isShared) return "derived"
-    return takeKeyFingerprint(flow, topic).length > 0 ? "untraceable" : null
+    return isMaskedExport(flow) || listKeyMasks(takeKeyFingerprint(flow, topic)).length > 0 ? "untraceable" : null
   }
 }

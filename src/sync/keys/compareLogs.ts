@@ -1,14 +1,22 @@
 /** Finds the keys of a compacted log that have a value on the target, but are deleted on the source. */
 import { Effect } from "effect"
 import type { TombstoneCheck } from "../../flow/state/comparisons.ts"
-import { logEndOffset, logStartOffset } from "../../kafka/admin/listOffsets.ts"
+import {
+  listHighWatermarks,
+  listLastStableOffsets,
+  logEndOffset,
+  logStartOffset
+} from "../../kafka/admin/listOffsets.ts"
 import type { IdentifiedPartition } from "../../kafka/group/fetch/fetchPartition.ts"
 import { type OnRecords, readRange } from "../../kafka/group/fetch/rangeReader.ts"
 import type { Rec } from "../../kafka/wire/batch/records.ts"
-import type { Cluster } from "../../kafka/wire/cluster.ts"
+import type { Cluster, TopicMetadata } from "../../kafka/wire/cluster.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
+import { poll } from "../../kafka/wire/poll.ts"
+import type { ReadProcessed } from "../../progress/lag/processedOffsets.ts"
 import { digestKey, type KeyTable, NO_ROW, scanSlices } from "../../util/keyTable.ts"
-import type { CompactedTopic } from "../configs/tombstones.ts"
+import { contains, EMPTY } from "../../util/offsetRanges.ts"
+import type { CompactedTopic, KeyedFlow } from "../configs/tombstones.ts"
 
 /** Passes the records of one or more partitions to `visit`, one partition after the other, and each in order. */
 export type ReadLog<E = WireError> = (
@@ -20,6 +28,8 @@ export interface KeyedLogs<E = WireError> {
   readonly readTarget: ReadLog<E>
   /** Whether the source may lack this target record although no application has deleted it. */
   readonly isTargetOnly: (record: Rec) => boolean
+  /** Whether the flow had processed this source offset before the target was read. */
+  readonly isProcessed: (partition: number, offset: number) => boolean
   /** The most keys that are held in memory. */
   readonly maxKeys: number
 }
@@ -30,11 +40,19 @@ export interface PlacedKey {
 }
 
 export interface KeyDifferences {
-  /** The keys of which the source has no record, once for each target partition that has them. */
+  /**
+   * The keys of which the source has no record, or whose tombstone the flow has left out, once for each target partition that has
+   * them.
+   */
   readonly deleted: ReadonlyArray<PlacedKey>
   /** The timestamp of the oldest tombstone that the source still has and the target lacks, or Infinity. */
   readonly pendingSinceMs: number
 }
+
+const ON_SOURCE = { NOTHING: 0, VALUE: 1, PENDING_TOMBSTONE: 2, PROCESSED_TOMBSTONE: 3 } as const
+
+const isDeleted = (onSource: number | undefined): boolean =>
+  onSource === ON_SOURCE.NOTHING || onSource === ON_SOURCE.PROCESSED_TOMBSTONE
 
 const makeColumns = (rows: number) => ({
   /** The last target partition that has the key, and whether it has a value there. */
@@ -42,9 +60,11 @@ const makeColumns = (rows: number) => ({
   isLive: new Uint8Array(rows),
   /** It has a value in an earlier partition. A key moves if its topic grows. */
   isLiveElsewhere: new Uint8Array(rows),
-  isOnSource: new Uint8Array(rows),
-  /** The key's last source record is a tombstone. */
-  isTombstone: new Uint8Array(rows),
+  /** The last source partition that has the key, and one of `ON_SOURCE` for its last record there. */
+  sourcePartition: new Uint32Array(rows),
+  onSource: new Uint8Array(rows),
+  /** The key is not deleted in an earlier source partition. Nothing orders the records of two partitions. */
+  isKeptElsewhere: new Uint8Array(rows),
   sourceTimestamp: new Float64Array(rows)
 })
 
@@ -57,7 +77,7 @@ const readKeyed = <E>(read: ReadLog<E>, visit: (record: Rec, key: Buffer, partit
 
 /** The target is read first, so that the source had each of its keys before the source is read. */
 const compareSlice = Effect.fnUntraced(
-  function*<E>({ isTargetOnly, readSource, readTarget }: KeyedLogs<E>, keys: Keys) {
+  function*<E>({ isProcessed, isTargetOnly, readSource, readTarget }: KeyedLogs<E>, keys: Keys) {
     yield* readKeyed(readTarget, (record, key, partition) => {
       if (record.value !== null && isTargetOnly(record)) return
       const row = keys.add(digestKey(key))
@@ -67,21 +87,25 @@ const compareSlice = Effect.fnUntraced(
       columns.partition[row] = partition
       columns.isLive[row] = Number(record.value !== null)
     })
-    const { isLive, isLiveElsewhere, isOnSource, isTombstone, sourceTimestamp } = keys.columns
+    const { isLive, isLiveElsewhere, isKeptElsewhere, onSource, sourcePartition, sourceTimestamp } = keys.columns
     if (!isLive.includes(1) && !isLiveElsewhere.includes(1)) return { deleted: [], pendingSinceMs: Infinity }
-    yield* readKeyed(readSource, ({ timestamp, value }, key) => {
+    yield* readKeyed(readSource, ({ offset, timestamp, value }, key, partition) => {
       const row = keys.find(digestKey(key))
       if (row === NO_ROW) return
-      isOnSource[row] = 1
-      isTombstone[row] = Number(value === null)
+      if (sourcePartition[row] !== partition && !isDeleted(onSource[row])) isKeptElsewhere[row] = 1
+      sourcePartition[row] = partition
+      if (value !== null) onSource[row] = ON_SOURCE.VALUE
+      else onSource[row] = isProcessed(partition, offset) ? ON_SOURCE.PROCESSED_TOMBSTONE : ON_SOURCE.PENDING_TOMBSTONE
       sourceTimestamp[row] = Number(timestamp)
     })
     const absent = new Set<number>()
     let pendingSinceMs = Infinity
     for (let row = 0; row < keys.size; row++) {
       if (isLive[row] === 0 && isLiveElsewhere[row] === 0) continue
-      if (isOnSource[row] === 0) absent.add(row)
-      else if (isTombstone[row] === 1) pendingSinceMs = Math.min(pendingSinceMs, sourceTimestamp[row] as number)
+      if (isDeleted(onSource[row]) && isKeptElsewhere[row] === 0) absent.add(row)
+      else if (onSource[row] === ON_SOURCE.PENDING_TOMBSTONE) {
+        pendingSinceMs = Math.min(pendingSinceMs, sourceTimestamp[row] as number)
+      }
     }
     // The table has only the keys' digests, so their bytes take another read.
     const deleted: Array<PlacedKey> = []
@@ -130,6 +154,28 @@ export const readWholeLog = Effect.fnUntraced(
       yield* readRange(reading, { ...at, from, to }, visitAll)
       from = to
     }
+  }
+)
+
+/** What the comparisons of one flow's topics need. */
+export interface ComparedFlow extends KeyedFlow {
+  readonly readProcessed: ReadProcessed
+}
+
+const STABLE_WAIT = { intervalMs: 200, timeoutMs: 10_000 }
+
+/** An open transaction may hide the copy of a processed tombstone. If it does not end, no tombstone counts as processed. */
+export const readIsProcessed = Effect.fnUntraced(
+  function*({ clusters: { target }, readProcessed }: ComparedFlow, topic: CompactedTopic, copy: TopicMetadata) {
+    const processed = yield* readProcessed(topic)
+    const logs = [{ source: copy.name, partitions: copy.partitions.length }]
+    const ends = yield* listHighWatermarks(target, logs)
+    const readIsStable = Effect.map(
+      listLastStableOffsets(target, logs),
+      (stable) => ends.entries().every(([name, end]) => (stable.get(name) ?? 0) >= end)
+    )
+    const isStable = yield* poll(readIsStable, { ...STABLE_WAIT, until: Boolean })
+    return (partition: number, offset: number): boolean => isStable && contains(processed[partition] ?? EMPTY, offset)
   }
 )
 

@@ -1,9 +1,11 @@
 /**
  * Finds the deleted keys in a copy whose keys are masked, filtered or placed by key. It compares the copy's keys with the images of
- * the source's, over all partitions. A key counts as deleted if a new copy would not get it: the source has no record of it, or only
- * values that a filter drops.
+ * the source's, over all partitions. A key counts as deleted if a new copy would not get it: the source has no record of it, only
+ * values that a filter drops, or a tombstone that the flow has left out.
  */
 import { Effect } from "effect"
+import { isUserCode } from "../../config/transforms.ts"
+import type { ResolvedFlow } from "../../config/types.ts"
 import type { ControlRecords } from "../../flow/control/recordKind.ts"
 import { Unavailable } from "../../flow/errors.ts"
 import { listKeyFingerprints } from "../../flow/state/keyFingerprints.ts"
@@ -19,13 +21,27 @@ import { hasSecretsOf, makeImageFinder } from "../../topics/keyImages.ts"
 import { MAX_KEYS } from "../../util/keyTable.ts"
 import type { CompactedTopic, KeyedFlow } from "../configs/tombstones.ts"
 import { openTransformSchemas } from "../schemas/transformSchemas.ts"
-import { compareLogs, type KeyDifferences, type ReadLog, readWholeLog } from "./compareLogs.ts"
+import {
+  type ComparedFlow,
+  compareLogs,
+  type KeyDifferences,
+  readIsProcessed,
+  type ReadLog,
+  readWholeLog
+} from "./compareLogs.ts"
 
 const NO_DIFFERENCES: KeyDifferences = { deleted: [], pendingSinceMs: Infinity }
 
-export const describeUntraceable = ({ source, target }: CompactedTopic): string =>
-  `the keys in ${target} cannot be traced to those of ${source}, because the flow has a module, splits the topic, ` +
-  "or is not the only writer of its copy"
+const findUntraceableCause = ({ transforms }: ResolvedFlow, { otherTargets }: CompactedTopic): string => {
+  const userCode = transforms.find(isUserCode)
+  if (userCode !== undefined) return `transform "${userCode.name}" may change them`
+  return otherTargets === undefined ? "the copy has other source topics or writers too" : "the flow splits the topic"
+}
+
+export const describeUntraceable = (flow: ResolvedFlow, topic: CompactedTopic): string =>
+  `the keys in ${topic.target} cannot be traced to those of ${topic.source}, because ${
+    findUntraceableCause(flow, topic)
+  }`
 
 /** With any other masks than those that have written the copy, each of its keys would seem deleted. */
 const findFingerprint = ({ flow }: KeyedFlow, records: ControlRecords, topic: CompactedTopic) => {
@@ -46,9 +62,9 @@ const openIdMapping = Effect.fnUntraced(function*({ clusters, config, flow }: Ke
 })
 
 export const compareDerivedCopy = Effect.fnUntraced(
-  function*(parts: KeyedFlow, records: ControlRecords, topic: CompactedTopic) {
+  function*(parts: ComparedFlow, records: ControlRecords, topic: CompactedTopic) {
     const { clusters: { source, target }, config, flow } = parts
-    if (topic.keys === "untraceable") return yield* new Unavailable({ what: describeUntraceable(topic) })
+    if (topic.keys === "untraceable") return yield* new Unavailable({ what: describeUntraceable(flow, topic) })
     const copy = yield* findTopic(target, topic.target)
     if (copy === undefined || findTargetId(records, topic.target, topic.sourceId) === undefined) return NO_DIFFERENCES
     const schemas = yield* openTransformSchemas(config, flow, IN_COMMAND)
@@ -79,7 +95,12 @@ export const compareDerivedCopy = Effect.fnUntraced(
       const committed = flow.isolationLevel === "read_committed"
       for (const partition of partitionIndexes(topic.partitions)) {
         const at = { topic: topic.source, topicId: topic.sourceId, partition }
-        yield* readWholeLog(source, at, committed, (found) => toImages(found, partition).then(visit))
+        yield* readWholeLog(
+          source,
+          at,
+          committed,
+          (found) => toImages(found, partition).then((images) => visit(images, partition))
+        )
         if (failure !== undefined) return yield* failure
       }
     })
@@ -96,7 +117,8 @@ export const compareDerivedCopy = Effect.fnUntraced(
         { discard: true }
       )
     const isTargetOnly = ({ timestamp }: Rec): boolean => topic.readAtMs - Number(timestamp) > topic.retentionMs
-    const compared = compareLogs({ readSource, readTarget, isTargetOnly, maxKeys: MAX_KEYS })
+    const isProcessed = yield* readIsProcessed(parts, topic, copy)
+    const compared = compareLogs({ readSource, readTarget, isProcessed, isTargetOnly, maxKeys: MAX_KEYS })
     return yield* Effect.raceFirst(compared, mapping?.awaitFailure ?? Effect.never)
   },
   Effect.scoped

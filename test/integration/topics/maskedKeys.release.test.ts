@@ -1,6 +1,7 @@
 /** A copy with hashed keys on real brokers: its proof, a rotated secret, and tombstones that expire between two runs. librdkafka judges it. */
 import { createHmac } from "node:crypto"
 import { assert, it } from "vitest"
+import { controlTopicName } from "../../../src/flow/control/controlLog.ts"
 import { createTopic, deleteTopics, listTopics } from "../../kit/admin.ts"
 import { readTopics } from "../../kit/auditor.ts"
 import { load } from "../../kit/loader.ts"
@@ -91,6 +92,20 @@ it.concurrent("another secret writes nothing until the steps of a rotation are t
   await site.run(`run ${findOptions(checked, "run")}`, 0, ROTATED)
   const secret = ROTATED["transforms.mask.hash.secret"]
   assert.deepStrictEqual(await site.listLiveKeys(), toImages(nameCustomers(20, 40), secret))
+})
+
+it.concurrent("a copy without a fingerprint adopts only its own secret, and keys finds a skipped tombstone", async () => {
+  const name = unique("flow")
+  const site = await makeSite({ name })
+  const key = JSON.stringify(["key-fingerprints", site.copy, site.topic])
+  await load(target, [{ topic: controlTopicName(name), partition: 0, key, value: null }])
+  await site.put(nameCustomers(0, 5), null)
+  await site.put(nameCustomers(5, 10), "acme")
+  assert.include(await site.run("check", 1, ROTATED), "have other keys than this file gives them")
+  await site.run(`skip --topic ${site.topic} --partition 0 --offset 40`)
+  await site.run(RUN)
+  assert.include(await site.run("keys --delete"), "Wrote 1 tombstone")
+  assert.deepStrictEqual(await site.listLiveKeys(), toImages(nameCustomers(5, 40)))
 })
 
 it.concurrent("a run after the tombstones have expired fails, and its remedy deletes their keys", async () => {

@@ -252,11 +252,12 @@ describe("a mask with a predicate on the record", () => {
       })
   )
 
-  itVirtual("fails a record whose own mask would keep the key that another one hashes", () =>
+  itVirtual("blocks a record whose own mask would keep the key that another one hashes", () =>
     Effect.gen(function*() {
       const world = yield* makeKinds
       yield* mirror(world, twoKinds(ENTRY))
-      assert.deepStrictEqual([readKeys(world), world.values("dead").length], [Array(2).fill(hashText("ada")), 1])
+      assert.deepStrictEqual([readKeys(world), world.values("dead").length], [[hashText("ada")], 0])
+      assert.include(world.lines.at(-1), "the key would stay real")
     }))
 
   itVirtual("leaves out a topic whose masks would change a key in two ways", () =>

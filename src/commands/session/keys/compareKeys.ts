@@ -18,7 +18,15 @@ import { listUsedTopics, type TopicSnapshot } from "../../../checks/failover/sna
 import { isComparable } from "../../../checks/failover/topicInventory.ts"
 import type { ReadContext } from "../context.ts"
 import { MAX_KEYS } from "../../../util/keyTable.ts"
-import { compareLogs, type KeyDifferences, readWholeLog, toCheck } from "../../../sync/keys/compareLogs.ts"
+import { makeProcessedReader } from "../../../progress/lag/processedOffsets.ts"
+import {
+  type ComparedFlow,
+  compareLogs,
+  type KeyDifferences,
+  readIsProcessed,
+  readWholeLog,
+  toCheck
+} from "../../../sync/keys/compareLogs.ts"
 import { compareDerivedCopy } from "../../../sync/keys/derivedCopy.ts"
 import { ZERO_UUID } from "../../../kafka/wire/protocol/schema.ts"
 import { planTombstoneCheck } from "../../../flow/state/comparisons.ts"
@@ -27,7 +35,7 @@ import { findStartOffsets } from "../../../flow/state/starts.ts"
 const CONCURRENCY = 4
 
 /** What the comparisons of one flow's topics share. */
-interface KeyContext extends KeyedFlow {
+interface KeyContext extends ComparedFlow {
   readonly records: ControlRecords
   /** The opposite direction's control records. */
   readonly opposite: Observed<ControlRecords>
@@ -40,6 +48,7 @@ export const readKeyContext = Effect.fnUntraced(
     const context: KeyContext = {
       ...parts,
       records,
+      readProcessed: yield* makeProcessedReader(parts),
       opposite: topics.some(({ check }) => check.turn > 0)
         ? yield* readOppositeRecords(flow, source)
         : toKnown(new Map()),
@@ -79,6 +88,7 @@ const comparePartitions = Effect.fnUntraced(
     const copy = yield* findTopic(target, topic.target)
     if (copy === undefined) return { deleted: [], pendingSinceMs: Infinity }
     const isTargetOnlyIn = findTargetOnly(parts, topic, copy.id)
+    const isProcessed = yield* readIsProcessed(parts, topic, copy)
     const mapping = yield* openKeyMapping(parts, topic)
     const compare = (partition: number) => {
       const onSource = { topic: topic.source, topicId: topic.sourceId, partition }
@@ -86,7 +96,9 @@ const comparePartitions = Effect.fnUntraced(
       return compareLogs({
         maxKeys: MAX_KEYS,
         isTargetOnly: isTargetOnlyIn(partition),
-        readSource: (visit) => readWholeLog(source, onSource, flow.isolationLevel === "read_committed", visit),
+        isProcessed,
+        readSource: (visit) =>
+          readWholeLog(source, onSource, flow.isolationLevel === "read_committed", (found) => visit(found, partition)),
         readTarget: (visit) =>
           readWholeLog(
             target,

@@ -14,7 +14,7 @@ import type { SendContext } from "../context.ts"
 import type { FlowSession } from "../flowSession.ts"
 import { readMapping } from "../read/flowParts.ts"
 import { compareKeys, readKeyContext } from "./compareKeys.ts"
-import { adviseNewCopy } from "../../../checks/failover/keyFindings.ts"
+import { adviseNewCopy, needsKeyComparison } from "../../../checks/failover/keyFindings.ts"
 import { makeAdvisedError } from "../../../flow/findings/remedy.ts"
 import { listEndOffsets } from "../../../kafka/admin/listOffsets.ts"
 import { partitionNames } from "../../../kafka/wire/partitionName.ts"
@@ -60,12 +60,16 @@ const readQuietTopic = Effect.fnUntraced(function*({ clusters }: KeyedFlow, topi
   return { cluster: clusters.target, name, ends, writers: "or pause the flow" } satisfies QuietTopic
 })
 
-/** The topics that `keys` covers by default: the compacted ones whose tombstones the flow tracks. A flow that has not run has no copies. */
+/**
+ * The topics that `keys` covers by default: the compacted ones whose tombstones the flow tracks. One that cannot be compared counts
+ * only if it may have missed a tombstone. A flow that has not run has no copies.
+ */
 export const readKeyedTopics = Effect.fnUntraced(function*(session: FlowSession) {
   const { claims: { undecided }, controlLog, topics } = yield* readMapping(session)
   const parts = { ...session, clusters: yield* session.clusters }
   const records = controlLog.cached()
-  return { topics: records.size === 0 ? [] : yield* readCompactedTopics(parts, records, topics), undecided }
+  const tracked = records.size === 0 ? [] : yield* readCompactedTopics(parts, records, topics)
+  return { topics: tracked.filter((topic) => topic.keys !== "untraceable" || needsKeyComparison(topic)), undecided }
 })
 
 export const planKeyComparison = Effect.fnUntraced(
@@ -95,7 +99,12 @@ export const planKeyComparison = Effect.fnUntraced(
         message: `nothing was changed: ${reason}`,
         remedies: adviseNewCopy(config.path, topic)
       })
-    if (topic.keys === "untraceable") return yield* refuseInCopy(describeUntraceable(topic))
+    if (topic.keys === "untraceable") {
+      const reason = describeUntraceable(flow, topic)
+      return yield* needsKeyComparison(topic)
+        ? refuseInCopy(`tombstones may have expired before they were mirrored, and ${reason}`)
+        : refuse(`${reason}. No tombstone has expired before the flow has read it`)
+    }
     const apply = Effect.gen(function*() {
       const quiet = yield* readQuietTopic(parts, topic)
       const { check, deleted, whyUncertain } = yield* compareKeys(yield* readKeyContext(parts, records, [topic]), topic)

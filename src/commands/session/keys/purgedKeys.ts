@@ -1,8 +1,8 @@
 /** A compacted copy that has records from below its source's log start may have keys that the source no longer has. */
 import { Effect } from "effect"
 import type { ControlRecord, ControlRecords } from "../../../flow/control/recordKind.ts"
-import { needsKeyComparison } from "../../../checks/failover/keyFindings.ts"
-import { hasComparedStarts, type KeyedFlow, readCompactedTopics } from "../../../sync/configs/tombstones.ts"
+import { mayHaveDeletedKeys } from "../../../checks/failover/keyFindings.ts"
+import { type KeyedFlow, readCompactedTopics } from "../../../sync/configs/tombstones.ts"
 import type { PlacedKey } from "../../../sync/keys/compareLogs.ts"
 import type { MirroredTopic } from "../../../topics/selectTopics.ts"
 import { compareKeys, readKeyContext } from "./compareKeys.ts"
@@ -16,7 +16,7 @@ export const comparePurgedKeys = Effect.fnUntraced(
   function*(parts: KeyedFlow, records: ControlRecords, topics: ReadonlyArray<MirroredTopic>) {
     const tracked = topics.length === 0 ? [] : yield* readCompactedTopics(parts, records, topics)
     const compacted = tracked.filter(({ keys }) => keys !== "untraceable")
-    const doubtful = compacted.filter((topic) => !hasComparedStarts(topic) || needsKeyComparison(topic))
+    const doubtful = compacted.filter(mayHaveDeletedKeys)
     const context = yield* readKeyContext(parts, records, doubtful)
     const deletedKeys = new Map<string, ReadonlyArray<PlacedKey>>(
       compacted.map(({ source }) => [source, []])

@@ -5,6 +5,7 @@ import type { ResolvedFlow } from "../../../config/types.ts"
 import { aboutFlow, aboutTopic, type Finding, makeFinding } from "../../../flow/findings/finding.ts"
 import type { MaskCounts } from "../../../metrics/maskCounts.ts"
 import { buildChain } from "../../../mirror/transforms/build.ts"
+import { IncompleteKeyMask } from "../../../mirror/transforms/fields/unreadable.ts"
 import { MaskTrial } from "../../../topics/maskTrial.ts"
 import { findUnmaskedTopics } from "../../../topics/unmaskedTopics.ts"
 import { addWarnings, findUnmatchedMasks, IN_SAMPLE, type UnmatchedMask } from "../../../topics/unmatchedMasks.ts"
@@ -49,13 +50,18 @@ const judgeFailures = (
     (outcome?.kind === "keep" || (outcome?.kind === "drop" && !all.some(({ spec }) => isMask(spec))))
   )
   const failures = hasWorked ? all.filter(({ offset }) => offset >= nextOffset) : all
-  const [first] = failures
+  const blocking = failures.find(({ error }) => error instanceof IncompleteKeyMask)
+  const first = blocking ?? failures[0]
   if (first === undefined) return []
   const records = hasWorked
     ? `${failures.length} of the ${pluralize(tried.length, "record")} tried in ${topic}`
     : `every record that it was given in ${topic}`
   const message =
     `transform "${first.transform}" fails on ${records}. At offset ${first.offset} of partition ${partition}, ${first.error.message}`
+  if (blocking !== undefined) {
+    const remedies = [{ text: "Correct the mask. Until then, such a record blocks its partition" }]
+    return [makeFinding("transform-fails", aboutTopic(topic), message, { remedies })]
+  }
   const text = hasWorked
     ? "Correct the transform. Otherwise each such record blocks its partition, unless the flow has a dead-letter topic or errors.tolerance: all"
     : "Correct the transform or its settings. If the topic has nothing to mask, give it the entry public in a Mask's topics. " +

@@ -10,5 +10,15 @@ export class UnreadableDocument extends Error {
   }
 }
 
+/**
+ * The file does not state how a key is to be masked. The record itself is sound, and may be a tombstone, so the flow neither
+ * dead-letters nor skips it.
+ */
+export class IncompleteKeyMask extends UnreadableDocument {
+  constructor(problem: string) {
+    super(problem, "key")
+  }
+}
+
 /** A registered schema cannot be parsed. The message completes a sentence about the schema. */
 export class UnusableSchema extends Error {}

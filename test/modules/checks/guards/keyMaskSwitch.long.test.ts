@@ -25,6 +25,13 @@ const OBJECT = `{"id":"user-1"}`
 const byFields = (keep: string, hashed: string, secret = SECRET): Plain =>
   maskWith({ key: "fields", keep, "hash.fields": hashed, "hash.secret": secret })
 
+const KEEPING = maskWith({ keep: "tenant", key: "keep" })
+
+const hashEmail = (secret = SECRET): Plain => maskWith({ key: "keep", "hash.fields": "email", "hash.secret": secret })
+
+const hashJson = (secret: string): Plain =>
+  maskWith({ type: "MaskJson", fields: "email", "replace.with": "hash", "hash.secret": secret })
+
 const toImages = (keys: ReadonlyArray<string>, secret: string) => keys.map((key) => hash(key, secret)).toSorted()
 
 /** The copy has one key, and the source has a later record of it. */
@@ -61,7 +68,16 @@ describe("a changed mask of the key", () => {
         byFields("tenant", "id"),
         byFields("tenant", "id", OTHER_SECRET),
         "hash.secret"
-      ]
+      ],
+      [
+        "another secret for the value alone",
+        OBJECT,
+        byFields("id", "email"),
+        byFields("id", "email", OTHER_SECRET),
+        "hash.secret"
+      ],
+      ["another secret and kept keys", "user-1", hashEmail(), hashEmail(OTHER_SECRET), "would not join"],
+      ["another secret for MaskJson", "user-1", hashJson(SECRET), hashJson(OTHER_SECRET), "would not join"]
     ] as const
   ) {
     itVirtual(`is refused with ${name}, and the earlier file continues`, () =>
@@ -78,9 +94,9 @@ describe("a changed mask of the key", () => {
       ["the same parameters in a table", "user-1", hashKeys(), TABLE],
       ["other kept and hashed fields", "user-1", hashKeys(), hashKeys({ keep: "country", "hash.fields": "email" })],
       ["a format that gives the same keys", "user-1", hashKeys(), hashKeys({ "key.format": "string" })],
-      ["a first mask that keeps the keys", "user-1", {}, maskWith({ keep: "tenant", key: "keep" })],
+      ["a first mask that keeps the keys", "user-1", {}, KEEPING],
       ["paths that the key lacks", OBJECT, byFields("tenant", "id"), byFields("country", "id, email")],
-      ["another secret for the value alone", OBJECT, byFields("id", "email"), byFields("id", "email", OTHER_SECRET)]
+      ["a first hashed field", "user-1", KEEPING, hashEmail()]
     ] as const
   ) {
     itVirtual(
@@ -88,6 +104,13 @@ describe("a changed mask of the key", () => {
       () => Effect.flatMap(makeWrittenWorld(before, key), (world) => world.assertContinues(after))
     )
   }
+
+  itVirtual("is refused with another secret, also after a run without hashed fields", () =>
+    Effect.gen(function*() {
+      const world = yield* makeWrittenWorld(hashEmail(), "user-1")
+      yield* world.assertContinues(KEEPING)
+      assert.include(yield* world.command("check", hashEmail(OTHER_SECRET), 1), "another hash.secret")
+    }))
 
   itVirtual("has one remedy for all topics, which ends with the new keys alone", () =>
     Effect.gen(function*() {
@@ -109,30 +132,56 @@ describe("a changed mask of the key", () => {
     }))
 })
 
-describe("a rotation of the secret", () => {
-  itVirtual(
-    "also replaces the copies that have hashes only in their values, and no other",
-    () =>
+describe("another secret in a table", () => {
+  const topics = {
+    users: { keep: ["tenant"], key: "hash" },
+    "orders|refunds": { "hash.fields": ["user"], key: "keep" },
+    shops: "public"
+  }
+  const withSecret = (secret: string) => maskWith({ topics, "hash.secret": secret })
+
+  /** Each topic has one record to mirror, and refunds is new. */
+  const makeJoinedWorld = Effect.fnUntraced(function*(hasFingerprints: boolean) {
+    const world = yield* makeMaskedWorld({ topics: ["users|orders|refunds|shops"] })
+    for (const topic of ["orders", "shops"]) world.createTopic(topic)
+    const putAll = () => {
+      world.putUsers(["user-1"])
+      world.put("order-1", { user: "user-1" }, "orders")
+      world.put("shop-1", {}, "shops")
+    }
+    putAll()
+    yield* world.command(RUN, withSecret(SECRET))
+    if (!hasFingerprints) world.forget("key-fingerprints")
+    putAll()
+    world.createTopic("refunds")
+    world.put("refund-1", { user: "user-1" }, "refunds")
+    const refused = yield* world.command(RUN, withSecret(OTHER_SECRET), 1)
+    const copies = ["users", "orders", "refunds", "shops"].map((topic) => world.readRecords(`east.${topic}`).length)
+    assert.deepStrictEqual(copies, [1, 1, 0, 2])
+    const assertJoins = (secret: string) => {
+      const hashed = ["east.orders", "east.refunds"].flatMap((copy) => world.readRecords(copy))
+      const users = hashed.map(({ value }) => JSON.parse(String(value)).user)
+      assert.deepStrictEqual([users, world.listLiveKeys()], [Array(3).fill(hash("user-1", secret)), [users[0]]])
+    }
+    return { ...world, assertJoins, refused }
+  })
+
+  for (const [copies, hasFingerprints] of [["with fingerprints", true], ["of an earlier release", false]] as const) {
+    itVirtual(`writes no hash to copies ${copies}, which continue with the right secret`, () =>
       Effect.gen(function*() {
-        const topics = {
-          users: { keep: ["tenant"], key: "hash" },
-          orders: { "hash.fields": ["user"], key: "keep" },
-          shops: "public"
-        }
-        const withSecret = (secret: string) => maskWith({ topics, "hash.secret": secret })
-        const world = yield* makeMaskedWorld({ topics: Object.keys(topics) })
-        for (const topic of ["orders", "shops"]) world.createTopic(topic)
-        world.putUsers(["user-1"])
-        world.put("order-1", { user: "user-1" }, "orders")
-        world.put("shop-1", {}, "shops")
+        const world = yield* makeJoinedWorld(hasFingerprints)
         yield* world.command(RUN, withSecret(SECRET))
-        const refused = yield* world.command(RUN, withSecret(OTHER_SECRET), 1)
-        assert.notInclude(refused, "east[.]shops")
-        yield* world.follow(findPrinted(refused, "kafka-topics.sh"))
-        const users = world.readRecords("east.orders").map(({ value }) => JSON.parse(String(value)).user)
-        assert.deepStrictEqual([users, world.listLiveKeys()], [[hash("user-1", OTHER_SECRET)], users])
-      })
-  )
+        world.assertJoins(SECRET)
+      }))
+
+    itVirtual(`replaces those copies ${copies} that have hashes, and no other`, () =>
+      Effect.gen(function*() {
+        const world = yield* makeJoinedWorld(hasFingerprints)
+        assert.notInclude(world.refused, "east[.]shops")
+        yield* world.follow(findPrinted(world.refused, "kafka-topics.sh"))
+        world.assertJoins(OTHER_SECRET)
+      }))
+  }
 })
 
 describe("replay --dead-letters", () => {
@@ -145,13 +194,13 @@ describe("replay --dead-letters", () => {
     })
     world.east.createTopic("events")
     world.east.append("events", 0, keys.map((key) => ({ key, value: "{}" })))
-    yield* world.command(RUN, hashKeys(), code)
+    yield* world.command(RUN, hashKeys({ "key.format": "uuid" }), code)
     return world
   })
 
   itVirtual("writes nothing with another secret", () =>
     Effect.gen(function*() {
-      const world = yield* makeFailedWorld(["user-1", OBJECT], 0)
+      const world = yield* makeFailedWorld([UUID, OBJECT], 0)
       const refused = yield* world.command(REPLAY, { ...ROTATED, "transforms.mask.key.format": "bytes" }, 1)
       assert.include(refused, "written with another hash.secret")
       assert.lengthOf(world.readRecords("east.events"), 1)
@@ -183,6 +232,79 @@ describe("a copy without a fingerprint", () => {
       world.forget("key-fingerprints")
       yield* world.assertContinues(hashKeys())
       yield* world.command("check", ROTATED, 1)
+    }))
+
+  for (const mode of ["share", "consumer"]) {
+    itVirtual(`refuses a secret that does not give its keys, in ${mode} mode`, () =>
+      Effect.gen(function*() {
+        const world = yield* makeMaskedWorld({ "group.protocol": mode })
+        world.putUsers(nameUsers(0, 20))
+        yield* world.command(RUN, hashKeys())
+        world.forget("key-fingerprints")
+        world.forget("tombstones")
+        world.putUsers(nameUsers(0, 5))
+        assert.include(yield* world.command("check", ROTATED, 1), "[key-mask-changed]")
+        assert.notInclude(yield* world.command(RUN, ROTATED, 1), "onceover keys")
+        yield* world.command("keys --delete", ROTATED, 1)
+        assert.lengthOf(world.readRecords(), 20)
+        yield* world.command("check", hashKeys())
+        yield* world.command(RUN, hashKeys())
+        assert.deepStrictEqual(world.listLiveKeys(), toImages(nameUsers(0, 20), SECRET))
+      }))
+  }
+
+  itVirtual("refuses another secret also if the file still lacks key.format", () =>
+    Effect.gen(function*() {
+      const world = yield* makeWrittenWorld(BYTES, OBJECT)
+      world.forget("key-fingerprints")
+      yield* world.assertRefuses(ROTATED, "have other keys than this file gives them")
+      yield* world.assertContinues(BYTES)
+    }))
+
+  const FILTERED = {
+    ...hashKeys(),
+    transforms: ["tenant", "mask"],
+    predicates: ["isOther"],
+    "transforms.tenant.type": "Filter",
+    "transforms.tenant.predicate": "isOther",
+    "predicates.isOther.type": "FieldMatches",
+    "predicates.isOther.field": "tenant",
+    "predicates.isOther.pattern": "other",
+    "errors.tolerance": "all"
+  }
+  const toRecord = (key: string, value = "{}", timestamp = 1_000n) => ({ key, value, timestamp })
+  // The first record is the only one in the copy, and the source has compacted it away.
+  for (
+    const [name, processed, waiting] of [
+      ["were filtered", [toRecord("b", `{"tenant":"other"}`)], []],
+      ["have failed", [toRecord("b", "not JSON")], []],
+      ["are still to be mirrored", [], [toRecord("b")]]
+    ] as const
+  ) {
+    itVirtual(`is adopted if the source's remaining records of the same time ${name}`, () =>
+      Effect.gen(function*() {
+        const world = yield* makeMaskedWorld()
+        for (const record of [toRecord("a"), ...processed]) world.east.append("users", 0, [record])
+        yield* world.command(RUN, FILTERED)
+        world.forget("key-fingerprints")
+        for (const record of [...waiting, toRecord("a", "{}", 2_000n)]) world.east.append("users", 0, [record])
+        world.east.punchHole("users", 0, 0, 0)
+        yield* world.command(RUN, FILTERED)
+        assert.lengthOf(world.readRecords(), 2 + waiting.length)
+      }))
+  }
+
+  itVirtual("is adopted if it no longer has the copies of the source's records", () =>
+    Effect.gen(function*() {
+      const world = yield* makeMaskedWorld()
+      for (const record of [toRecord("a"), toRecord("b", "{}", 2_000n)]) world.east.append("users", 0, [record])
+      yield* world.command(RUN, hashKeys())
+      world.forget("key-fingerprints")
+      const { offset, partition } = world.readRecords().find(({ key }) => String(key) === hash("a"))!
+      world.west.punchHole(COPY, partition, offset, offset)
+      world.east.append("users", 0, [toRecord("b", "{}", 3_000n)])
+      world.east.punchHole("users", 0, 1, 1)
+      assert.notInclude(yield* world.command("check", hashKeys()), "key-mask-changed")
     }))
 
   itVirtual(

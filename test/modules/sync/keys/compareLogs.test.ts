@@ -14,8 +14,10 @@ const toLog = (letters: string, partition = 0): ReadLog => (visit) =>
     })
   )
 
+const DEFAULTS = { isProcessed: () => false, isTargetOnly: () => false, maxKeys: 100 }
+
 const compare = (source: string, target: string, options: Partial<KeyedLogs> = {}) => {
-  const logs = { readSource: toLog(source), readTarget: toLog(target), isTargetOnly: () => false, maxKeys: 100 }
+  const logs = { readSource: toLog(source), readTarget: toLog(target), ...DEFAULTS }
   const { deleted, pendingSinceMs } = Effect.runSync(compareLogs({ ...logs, ...options }))
   return [deleted.map(({ key }) => String(key)).sort().join(""), pendingSinceMs]
 }
@@ -27,12 +29,20 @@ describe("the comparison of keys", () => {
   it("dates the oldest tombstone that is still to be mirrored", () =>
     assert.deepStrictEqual(compare("ABaC", "abc"), ["", 1]))
 
+  it("counts a key whose last source record is a processed tombstone", () =>
+    assert.deepStrictEqual(compare("ABaC", "abc", { isProcessed: (_, offset) => offset < 3 }), ["b", 3]))
+
+  it("keeps a key that has a value in any source partition", () => {
+    const readSource: ReadLog = (visit) => Effect.andThen(toLog("aBC", 0)(visit), toLog("AbC", 1)(visit))
+    assert.deepStrictEqual(compare("", "abc", { readSource, isProcessed: () => true }), ["c", Infinity])
+  })
+
   it("leaves out the records that the source never had", () =>
     assert.deepStrictEqual(compare("", "abac", { isTargetOnly: ({ offset }) => offset >= 2 }), ["ab", Infinity]))
 
   it("finds a key in each partition that has it, also if only an earlier one has its value", () => {
     const readTarget: ReadLog = (visit) => Effect.andThen(toLog("abcC", 0)(visit), toLog("AbC", 1)(visit))
-    const logs = { readSource: toLog(""), readTarget, isTargetOnly: () => false, maxKeys: 100 }
+    const logs = { readSource: toLog(""), readTarget, ...DEFAULTS }
     const { deleted } = Effect.runSync(compareLogs(logs))
     assert.deepStrictEqual(deleted.map(({ key, partition }) => `${key}${partition}`), ["a0", "b0", "a1", "b1"])
   })

@@ -221,6 +221,49 @@ describe("a copy with hashed keys whose tombstones have expired", () => {
     }))
 })
 
+describe("a masked copy without a failover whose keys are kept", () => {
+  for (const entry of [{ keep: ["tenant"], key: "keep" }, "public"]) {
+    itVirtual(
+      `fails the run, and gets the tombstones itself, with the entry ${JSON.stringify(entry)}`,
+      () =>
+        Effect.gen(function*() {
+          const flow = { ...maskWith({ topics: { users: entry } }), partitioning: undefined, "failover.enabled": false }
+          const world = yield* makeLateWorld(flow)
+          const sourceBefore = valuesOf(world.east, "users")
+          yield* world.follow(findPrinted(yield* world.command(RUN, flow, 1), "onceover keys"))
+          assert.deepStrictEqual(world.listLiveKeys().filter((key) => key.startsWith("user")), nameUsers(10, 20))
+          assert.deepStrictEqual(valuesOf(world.east, "users"), sourceBefore)
+          yield* world.command(RUN, flow)
+          yield* world.command("verify --from 0", flow)
+        })
+    )
+  }
+})
+
+itVirtual("says why it cannot compare a copy of two topics, until that is replaced", () =>
+  Effect.gen(function*() {
+    const flow = {
+      ...hashKeys(),
+      topics: ["users", "staff"],
+      transforms: ["mask", "merge"],
+      "transforms.merge.type": "RegexRouter",
+      "transforms.merge.regex": ".*",
+      "transforms.merge.replacement": "people"
+    }
+    const world = yield* makeMaskedWorld()
+    world.createTopic("staff")
+    world.putUsers(["a", "b"])
+    world.putUsers(["c"], "acme", "staff")
+    yield* world.command(RUN, flow)
+    yield* world.eraseUnseen(["a"])
+    const refused = yield* world.command("keys --delete", flow, 1)
+    assert.include(refused, "because the copy has other source topics or writers too")
+    yield* world.follow(findPrinted(refused, "kafka-topics.sh"))
+    assert.deepStrictEqual(world.listLiveKeys("people"), toImages(["b", "c", "last-0", "last-1", "last-4", "last-5"]))
+    yield* world.command("keys --delete", flow)
+    assert.notInclude(yield* world.command("keys --topic users", flow, 1), "kafka-topics.sh")
+  }))
+
 it.live("finds a deleted Avro key in a copy with translated schema ids", () =>
   Effect.gen(function*() {
     const flow = { ...hashKeys({ keep: "text" }), "group.protocol": "consumer", partitioning: "key" }
