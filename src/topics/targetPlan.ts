@@ -6,15 +6,15 @@ import { Effect } from "effect"
 import { isPlacedByKey } from "../config/partitioning.ts"
 import type { ResolvedFlow } from "../config/types.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
-import type { TopicSpec } from "../kafka/admin/createTopics.ts"
-import { describeTopicConfigs } from "../kafka/admin/describeConfigs.ts"
+import { readTopicDefaults, type TopicSpec } from "../kafka/admin/createTopics.ts"
+import { describeTopicConfigs, type TopicConfigResult, valuesOf } from "../kafka/admin/describeConfigs.ts"
 import type { TopicPlanner } from "../kafka/admin/topicPlan.ts"
 import type { TopicMetadata } from "../kafka/wire/cluster.ts"
 import { listOtherRoutes } from "../mirror/transforms/routed.ts"
 import type { TargetClaims } from "./claimTargets.ts"
 import { configsAtCreation, makeConfigRules, mergeConfigs } from "./configs.ts"
 import type { ConnectedFlow } from "./connectedFlow.ts"
-import { listTopicSpecs } from "./destinations.ts"
+import { listTopicSpecs, sourcesByTarget } from "./destinations.ts"
 import { LAST_REFRESH, makePermission, type Permission, suitsUse } from "./permission.ts"
 import { countNeededPartitions } from "./placement.ts"
 import type { MirroredTopic } from "./selectTopics.ts"
@@ -102,4 +102,25 @@ export const makeCopyPlanner = (
       { clusters, flow },
       targets.flatMap((target) => sourcesOf(target).map((source) => ({ source, target })))
     )
+})
+
+/** The configs that each target topic has, or will be created with. `described` has those that exist. Omits the unreadable ones. */
+export const planTargetConfigs = Effect.fnUntraced(function*(
+  connected: Pick<ConnectedFlow, "clusters" | "flow">,
+  topics: ReadonlyArray<MirroredTopic>,
+  described: ReadonlyMap<string, TopicConfigResult>
+) {
+  const configs = new Map([...described].flatMap(([name, found]) => found.ok ? [[name, valuesOf(found.settings)]] : []))
+  const missing = [...new Set(topics.map(({ target }) => target))].filter((name) => {
+    const found = described.get(name)
+    return found === undefined || (!found.ok && found.gone)
+  })
+  if (missing.length === 0) return configs
+  const sources = sourcesByTarget(topics)
+  const planner = makeCopyPlanner(connected, (target) => sources.get(target) ?? [], () => {})
+  const defaults = yield* readTopicDefaults(connected.clusters.targetAdmin, missing)
+  for (const [name, overrides] of yield* planner.configsOf(missing, defaults)) {
+    configs.set(name, new Map([...defaults, ...valuesOf(overrides)]))
+  }
+  return configs
 })

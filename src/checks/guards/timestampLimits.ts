@@ -6,8 +6,8 @@ import { Effect } from "effect"
 import { isFailoverRuledOut } from "../../config/purpose.ts"
 import { type ConfigValues, type TopicConfigResult, valuesOf } from "../../kafka/admin/describeConfigs.ts"
 import { ADVISORY, type Guard } from "./guard.ts"
-import { predictTargetConfigs } from "../../topics/predictConfigs.ts"
 import { aboutFlow, type Finding, makeFinding } from "../../flow/findings/finding.ts"
+import { planTargetConfigs } from "../../topics/targetPlan.ts"
 import { makeBrokerConfigCommand, makeTopicConfigCommand, toClusterAddress } from "../../flow/findings/adminCommand.ts"
 import type { ClusterAddress } from "../../kafka/wire/clusterAddress.ts"
 import { LAST_REFRESH, makePermission } from "../../topics/permission.ts"
@@ -120,8 +120,7 @@ export const timestampLimits: Guard = {
   subject: "the timestamp limits of the target topics",
   run: Effect.fnUntraced(function*(facts) {
     const sourceConfigs = yield* facts.sourceConfigs
-    const described = { source: sourceConfigs, target: yield* facts.targetConfigs }
-    const targetConfigs = yield* predictTargetConfigs(facts.clusters.targetAdmin, facts.flow, facts.topics, described)
+    const targetConfigs = yield* planTargetConfigs(facts, facts.topics, yield* facts.targetConfigs)
     const address = toClusterAddress(facts.config, facts.flow.target)
     const isSynced = makeSyncFilter(facts)
     const differences = facts.topics.flatMap((topic) => {

@@ -33,7 +33,7 @@ import { listCompacted } from "../../../integrity/equal/ownedPartitions.ts"
 import { estimatePadding } from "../../../integrity/equal/padding.ts"
 import { isUnbegun, listPartitions, readTargetLogs } from "../../../integrity/equal/targetLogs.ts"
 import { deliveredBatches } from "../../../mirror/sources/delivery.ts"
-import { predictTargetConfigs } from "../../../topics/predictConfigs.ts"
+import { planTargetConfigs } from "../../../topics/targetPlan.ts"
 import { formatBytes } from "../../../util/byteSize.ts"
 import { FetchSizeOnTimeout } from "../../../kafka/wire/client/fetchSize.ts"
 import { toClusterAddress } from "../../../flow/findings/adminCommand.ts"
@@ -52,10 +52,11 @@ const describeCost = (padding: number, compressionType = "producer"): string => 
 }
 
 export const checkEqualOffsets = Effect.fnUntraced(function*(
-  { clusters: { source, target, targetAdmin }, config, controlLog, flow }: ConnectedFlow,
+  { clusters, config, controlLog, flow }: ConnectedFlow,
   all: ReadonlyArray<MirroredTopic>,
   maxPadding: number
 ) {
+  const { source, target, targetAdmin } = clusters
   const { stateOf } = readCommands(controlLog.cached())
   const topics = all.filter((topic) => stateOf(topic.source) !== "promoted")
   const logs = yield* readTargetLogs(target, controlLog.read, listPartitions(topics))
@@ -86,10 +87,8 @@ export const checkEqualOffsets = Effect.fnUntraced(function*(
   })
 
   const checked = yield* Effect.forEach(logs, checkPartition, { concurrency: CONCURRENCY })
-  const configs = yield* predictTargetConfigs(targetAdmin, flow, topics, {
-    source: yield* describeTopicConfigs(source, topics.map((topic) => topic.source), [COMPRESSION]),
-    target: yield* describeTopicConfigs(targetAdmin, [...new Set(topics.map((topic) => topic.target))], [COMPRESSION])
-  })
+  const existing = yield* describeTopicConfigs(targetAdmin, topics.map((topic) => topic.target), [COMPRESSION])
+  const configs = yield* planTargetConfigs({ clusters, flow }, topics, existing)
   const changes: Array<string> = []
   const findings: Array<Finding> = []
   for (const [topic, partitions] of Map.groupBy(checked, ({ at }) => at.topic)) {
