@@ -1,10 +1,10 @@
 /** Refuses a flow whose ledger was deleted, or whose group has committed offsets that the ledger does not cover. */
 import { Effect } from "effect"
 import { OperationFailed } from "../../kafka/wire/errors.ts"
-import { examineLedger } from "../../progress/start/checkLedger.ts"
+import { findLostLedger, findUsedLedger } from "../../progress/start/lostLedger.ts"
 import { checkLedgerGroup } from "../../progress/start/knownGroups.ts"
 import { type Guard, NO_FINDINGS } from "./guard.ts"
-import { aboutFlow, makeFinding, makeFindings } from "../../flow/findings/finding.ts"
+import { aboutFlow, makeFinding } from "../../flow/findings/finding.ts"
 
 export const ledgerMismatch: Guard = {
   task: "ledger",
@@ -13,15 +13,12 @@ export const ledgerMismatch: Guard = {
   run: Effect.fnUntraced(function*({ binding, clusters, controlLog, flow, topics }) {
     if (binding !== "ledger") return NO_FINDINGS
     const { source, sourceId, target } = clusters
-    const ledger = yield* examineLedger({ binding, flow, target })
-    if (ledger.state === "unused") {
-      const { problems } = ledger.findings
-      return {
-        findings: makeFindings("ledger-unusable", aboutFlow(flow.name), problems),
-        isProvisional: problems.length > 0
-      }
+    const topic = yield* findUsedLedger(target, flow.name)
+    if (topic === null) {
+      const findings = flow.onLedgerLost === "fail" ? yield* findLostLedger(target, flow) : []
+      return { findings, isProvisional: findings.length > 0 }
     }
-    const message = yield* checkLedgerGroup({
+    const refusal = yield* checkLedgerGroup({
       source,
       sourceId,
       target,
@@ -30,9 +27,11 @@ export const ledgerMismatch: Guard = {
       readCommitted: flow.isolationLevel === "read_committed",
       topics: () => topics,
       controlRecords: controlLog.cached()
-    }, ledger.topic).pipe(
+    }, topic).pipe(
       Effect.catchTag("BindingStopped", ({ message }) => new OperationFailed("unreadable", message))
     )
-    return { findings: message === null ? [] : [makeFinding("ledger-unusable", aboutFlow(flow.name), message)] }
+    if (refusal === null) return NO_FINDINGS
+    const { message, remedies } = refusal
+    return { findings: [makeFinding("ledger-unusable", aboutFlow(flow.name), message, { remedies })] }
   })
 }

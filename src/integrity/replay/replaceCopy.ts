@@ -38,7 +38,7 @@ import { hasMembers, isMirrorGroup, readGroupsByTopic } from "../../topics/targe
 import { adviseReading } from "../../topics/withheldTopics.ts"
 import { listFirst } from "../../util/text.ts"
 import { flowOfTopic } from "../../txn/ledger/ledgerTopic.ts"
-import { examineLedger } from "../../progress/start/checkLedger.ts"
+import { findLostLedger } from "../../progress/start/lostLedger.ts"
 import { offsetsTopicName } from "../../offsets/offsetsTopic.ts"
 
 const TIMEOUT_MS = 10_000
@@ -169,8 +169,7 @@ const adviseOnLostRecords = (other: string): Remedy => ({
 /** A flow that has lost its ledger refuses to start, so it would not fill a deleted copy again. */
 const isStoppedByLostLedger = Effect.fnUntraced(function*({ clusters: { target }, flow }: ReplacingFlow) {
   if (flow.deliveryGuarantee === "at-least-once" || !offsetModeOf(flow).bindings.includes("ledger")) return false
-  const ledger = yield* examineLedger({ binding: "ledger", flow, target })
-  return ledger.state === "unused" && ledger.findings.problems.length > 0
+  return flow.onLedgerLost === "fail" && (yield* findLostLedger(target, flow)).length > 0
 })
 
 const adviseOnLostLedger = ({ config }: ReplacingFlow): Remedy => ({

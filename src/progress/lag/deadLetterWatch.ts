@@ -20,7 +20,7 @@ import { ledgerTopicName } from "../../txn/ledger/ledgerTopic.ts"
 import { orIfDenied } from "../../kafka/wire/denied.ts"
 import { MutableRangeSet } from "../../util/mutableRangeSet.ts"
 import { readOrigin } from "../../mirror/copy/deadLetters.ts"
-import { isLedgerUnused } from "../start/checkLedger.ts"
+import { isLedgerUnused } from "../start/lostLedger.ts"
 import { type DeadLetteredOffsets, findDeadLetterStart } from "./deadLetteredOffsets.ts"
 import { planDeadLetterStart, readKnownEnds } from "../../flow/state/knownEnds.ts"
 

@@ -16,6 +16,7 @@ import { readPassedPartitions, type GroupOptions, type LedgerGroup } from "../re
 import { readLedger } from "../../txn/ledger/readLedger.ts"
 import { partitionName } from "../../kafka/wire/partitionName.ts"
 import { listLedgerGroups, planFirstLedgerGroup, planLedgerGroup } from "../../flow/state/starts.ts"
+import { type Advice, describeFinding } from "../../flow/findings/finding.ts"
 import { acceptsGroup } from "../../flow/state/upgrade.ts"
 
 export const storeFirstGroup = ({ groupId, controlLog }: LedgerGroup): Effect.Effect<void, WireError> =>
@@ -51,9 +52,10 @@ const describeUnknownGroup = Effect.fnUntraced(function*(
   if (count === 0) return null
   const groups = known.join(" and ")
   const offsets = pluralize(count, "offset")
-  return `the ledger ${name} belongs to group ${groups}, but group.id is ${options.groupId} now. That group has processed ${offsets} that the ledger does not contain, so it is unknown whether those records are mirrored. Set group.id to ${
-    known.at(-1)
-  } or to a group that has not read these topics yet (neither causes duplicates), or use another flow name`
+  const message = `the ledger ${name} belongs to group ${groups}, but group.id is ${options.groupId} now. ` +
+    `That group has processed ${offsets} that the ledger does not contain, so it is unknown whether those records are mirrored`
+  const text = `Set group.id to ${known.at(-1)} or to a group that has not read these topics yet (neither causes duplicates)`
+  return { message, remedies: [{ text }, { text: "Use another flow name" }] } satisfies Advice
 })
 
 /** Why the ledger cannot be used with the group, or null. Reads the ledger topic only if the group is not stored. Changes nothing. */
@@ -79,8 +81,8 @@ export const assertGroupKnown = Effect.fnUntraced(function*(options: LedgerGroup
   const { controlLog, groupId, ledger } = options
   const known = listLedgerGroups(yield* controlLog.read)
   if (!acceptsGroup(known, groupId)) {
-    const what = yield* describeUnknownGroup(options, ledger.topic.name, known, readLedgerView(ledger))
-    if (what !== null) return yield* new BindingStopped({ binding: "ledger", isPermanent: true, what })
+    const refusal = yield* describeUnknownGroup(options, ledger.topic.name, known, readLedgerView(ledger))
+    if (refusal !== null) return yield* new BindingStopped({ binding: "ledger", isPermanent: true, what: describeFinding(refusal) })
   }
   if (!known.includes(groupId)) yield* controlLog.write([planLedgerGroup(groupId)])
 })

@@ -26,7 +26,8 @@ import { pluralize } from "../../util/plural.ts"
 import type { WireError } from "../../kafka/wire/errors.ts"
 import { assertGroupKnown, storeFirstGroup } from "./knownGroups.ts"
 import { readPassedPartitions, readMemberIds, type PassedPartition, type LedgerGroup } from "../repair/groupState.ts"
-import { START_OVER } from "../../flow/errors.ts"
+import { describeFinding } from "../../flow/findings/finding.ts"
+import { reportLostLedger } from "./lostLedger.ts"
 import { pinGroupToLedger } from "./group/latest.ts"
 import type { Adopt } from "./group/startAt.ts"
 import { readRedelivered } from "../../flow/state/repair.ts"
@@ -50,10 +51,7 @@ const assertNotLost = ({ flow, ledger, target }: LedgerGroup): Effect.Effect<voi
     const ledgerTransaction = yield* findLedgerTransaction(target, flow)
     // Another process may have initialized the ledger in the meantime.
     if (ledgerTransaction === undefined || !(yield* isEmpty(ledger))) return
-    return yield* stopped(
-      `the ledger topic ${ledger.topic.name} is new, but this flow has run with one before (the target knows its transactional id ${ledgerTransaction.transactionalId}). The old ledger was deleted, so it is unknown which records are mirrored. Set on.ledger.lost: adopt to start a new ledger from the group's progress (mirrored but unacknowledged records are duplicated, and archived records are not repaired). ${START_OVER}`,
-      true
-    )
+    return yield* stopped(describeFinding(reportLostLedger(flow, "is empty", ledgerTransaction.transactionalId)), true)
   })
 
 /** An open KIP-1289 transaction can still acknowledge records, so it must end before the group's state is read. */

@@ -12,6 +12,7 @@ import { describeSameCluster } from "../../../flow/connect.ts"
 import { noopHooks, reasonsOf } from "../../../service/bindings.ts"
 import { examineStart } from "../../../service/refusals.ts"
 import { checkLedger } from "../../../progress/start/checkLedger.ts"
+import { findLostLedger } from "../../../progress/start/lostLedger.ts"
 import { shareGroupConfigs } from "../../../progress/start/group/prepareShareGroup.ts"
 import { listUnpredictable, nameBeforeRouting } from "../../../mirror/transforms/routed.ts"
 import { listTopicTransforms } from "../../../mirror/transforms/topicTransforms.ts"
@@ -107,9 +108,8 @@ export const previewStart = Effect.fnUntraced(function*(
     )
   }
   const binding = choice.candidate?.name ?? null
-  const ledger = yield* checkLedger({ flow, source, target, binding })
-  report("ledger-unusable", ...ledger.problems)
-  report("ledger-at-risk", ...ledger.warnings)
+  if (binding === "ledger") add(yield* findLostLedger(target, flow))
+  add(yield* checkLedger({ flow, clusters, binding }))
   if (flow.groupProtocol.value === "share") {
     const group = yield* previewGroupConfigs(source, flow)
     changes.push(...group.changes)

@@ -34,7 +34,7 @@ describe("checking a ledger", () => {
         assert.strictEqual(away.warnings.length, 1)
         assert.match(
           away.warnings.join(),
-          /workers of this flow run without it.*\(at-least-once\).*What to do: no member/
+          /workers of this flow run without it.*\(at-least-once\).*No member of group flow .*Start the flow with the ledger/
         )
         assert.match(
           (yield* said(WITHOUT)).warnings.join(),
