@@ -38,7 +38,6 @@ import {
   Ledger,
   Monitor,
   OffsetMapping,
-  Schemas,
   Topics,
   Truncations
 } from "./services.ts"
@@ -225,7 +224,7 @@ const makeLastStep = Effect.gen(function*() {
     onSuccess: (hidden) => hidden.map(describeForLog),
     onFailure: ({ message }) => [`could not list the source's topics: ${message}`]
   })
-  const finishSchemas = (yield* Schemas)?.finish ?? Effect.succeed([])
+  const finishSchemas = (yield* Topics).schemas?.finish ?? Effect.succeed([])
   return Effect.zipWith(finishSchemas, describeHidden, (ofSchemas, ofTopics) => [...ofSchemas, ...ofTopics])
 })
 

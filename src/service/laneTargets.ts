@@ -16,7 +16,7 @@ import {
   withProvenance
 } from "../topics/provenance.ts"
 import type { LogOnChange } from "../util/logOnChange.ts"
-import { Clusters, Control, Flow, Routing, Schemas, Topics } from "./services.ts"
+import { Clusters, Control, Flow, Routing, Topics } from "./services.ts"
 
 export interface TargetResolverOptions {
   /** With few requests in flight, each batch of a partition costs a large part of a round trip. */
@@ -29,8 +29,7 @@ export interface TargetResolverOptions {
 export const makeTargetResolver = Effect.fnUntraced(function*(options: TargetResolverOptions) {
   const { config, flow } = yield* Flow
   const clusters = yield* Clusters
-  const { ensureOutput, outputs, topics } = yield* Topics
-  const schemas = yield* Schemas
+  const { ensureOutput, outputs, schemas, topics } = yield* Topics
   const transforms = withRouteGuard(flow, (yield* Routing).makeLaneChain(), outputs.invalid)
   const identifyTopics = yield* makeTopicIdentifier(options.provenanceWarnings)
   const compression = compressionOf(config, flow)

@@ -51,7 +51,6 @@ import {
   Ledger,
   Monitor,
   OffsetMapping,
-  Schemas,
   Topics,
   Truncations
 } from "./services.ts"
@@ -260,9 +259,8 @@ const runPipeline = Effect.fnUntraced(function*(lane: LaneParts, source: LaneInp
   const { config, flow, log, metrics, state } = yield* Flow
   const clusters = yield* Clusters
   const { controlLog } = yield* Control
-  const { ensureOutput, maskGate, outputs, recordsAtStart, topics } = yield* Topics
+  const { ensureOutput, maskGate, outputs, recordsAtStart, schemas, topics } = yield* Topics
   const { repairs } = yield* Ledger
-  const schemas = yield* Schemas
   const truncations = yield* Truncations
   const gaps = yield* makeGapBlocks
   const { awaitFirstResult, readers } = lane.shareGroups

@@ -1,7 +1,7 @@
 /**
- * Builds a flow's services in order: connect, choose the binding, run the guards, prepare the clusters, open the ledger.
+ * Builds a flow's services in order: connect, choose the binding, take the steps that prepare the clusters, open the ledger.
  *
- * `startLayer` and `laneLayer`, at the end, list the steps. Each step builds one service of services.ts from those before it.
+ * `startLayer` and `laneLayer`, at the end, have the order. Each entry builds one service of services.ts from those before it.
  */
 import { Clock, type Context, Deferred, Effect, Layer } from "effect"
 import type { OnTransformCall } from "../mirror/transforms/calls.ts"
@@ -10,39 +10,32 @@ import { hasPaths } from "../config/transforms.ts"
 import type { ResolvedConfig } from "../config/types.ts"
 import { BlockedPartitions } from "./catchUp/blockedPartitions.ts"
 import { formatCommand } from "../flow/findings/commandText.ts"
-import { readCommands, selectPermitted } from "../flow/state/flowCommands.ts"
 import { CommandFollower } from "../flow/commands/follower.ts"
 import { makeRandomId } from "../flow/commands/sender.ts"
-import { listTopicReplays, startReplays } from "./startReplays.ts"
-import { nameBeforeRouting, type RoutedTopic, routeName } from "../mirror/transforms/routed.ts"
+import { routeName } from "../mirror/transforms/routed.ts"
 import { namingOf } from "../topics/naming.ts"
 import { connectFlow, describeSameCluster } from "../flow/connect.ts"
 import { makeControlLog } from "../flow/control/controlLog.ts"
 import { makeLeadership } from "../flow/control/leader.ts"
 import { makeSettingsExchange } from "../flow/control/otherProcesses.ts"
-import type { ControlRecords } from "../flow/control/recordKind.ts"
-import { FlowStopped, type GuaranteeChanged, type RestartRequested } from "../flow/errors.ts"
+import type { GuaranteeChanged, RestartRequested } from "../flow/errors.ts"
 import { makeFirstAnnouncement, StepAside } from "./stepAside.ts"
 import { TakeOvers } from "./takeOver.ts"
-import { correctInternalTopics } from "../checks/guards/internalTopics.ts"
 import { describeFinding } from "../flow/findings/finding.ts"
 import { findUnsafeTopics } from "../checks/guards/unsafeTopics.ts"
 import { makeKeyGate, planKeyMasks } from "../checks/guards/keyMaskSwitch.ts"
 import { planFirstChecks } from "../sync/configs/tombstones.ts"
 import { FlowGuards } from "../checks/guards/runner.ts"
 import { watchSourceGaps } from "../checks/guards/sourceGap.ts"
-import { beginWithoutLedger, type LedgerLifecycleOptions, openLedgerLifecycle } from "../progress/start/lifecycle.ts"
-import { findGapAmong } from "../progress/gaps/logStartCheck.ts"
+import { openLedgerLifecycle } from "../progress/start/lifecycle.ts"
 import { reportOpenTransactions } from "../progress/lag/openTransactions.ts"
-import { type GapMonitor, makeSourceMonitor } from "../progress/gaps/sourceMonitor.ts"
-import { prepareShareGroup } from "../progress/start/group/prepareShareGroup.ts"
+import { makeSourceMonitor } from "../progress/gaps/sourceMonitor.ts"
 import { reportLimits } from "../flow/status/brokerLimits.ts"
 import { reportBrokerProblems } from "../flow/status/brokerProblems.ts"
 import { makeLog } from "../util/log.ts"
 import { summarizeGroups } from "../sync/groups/groupOffset.ts"
 import { ownGroups } from "../sync/groups/internalGroups.ts"
 import { FlowTopics, type FlowTopicsOptions } from "../topics/flowTopics.ts"
-import { storeDeadLetterStart } from "../progress/lag/deadLetterWatch.ts"
 import { OutputTopics } from "../topics/outputTopics.ts"
 import { openMaskGate } from "../topics/maskGate.ts"
 import { RefillGate } from "../topics/refillGate.ts"
@@ -53,6 +46,10 @@ import { openTransformSchemas } from "../sync/schemas/transformSchemas.ts"
 import type { FlowHandle } from "./flowHandle.ts"
 import { openGuarantee } from "./guarantee.ts"
 import { openFlowOffsets } from "./offsetTasks.ts"
+import { makeLedgerOptions } from "./steps/ledger.ts"
+import { forgetTopic } from "./steps/replays.ts"
+import type { StartResults } from "./steps/step.ts"
+import { FLOW_STEPS } from "./steps/steps.ts"
 import { assertNoNewReplay } from "./subscriptions.ts"
 import { openTruncationWatch } from "./truncations.ts"
 import { makeGapBlocks, makeGapCheck, makeRetryingStore } from "./gapCheck.ts"
@@ -66,13 +63,12 @@ import {
   Monitor,
   OffsetMapping,
   Routing,
-  Schemas,
   Topics,
   Truncations
 } from "./services.ts"
 import { hasSelection, listClosedTopics } from "../flow/state/directions.ts"
 import { blockNewTopics } from "../sync/acls/changeBlocks.ts"
-import { protectFoundTopics, protectNewTopics, protectOwnTopics } from "../sync/acls/protectTopics.ts"
+import { protectFoundTopics, protectNewTopics } from "../sync/acls/protectTopics.ts"
 import { planOnlyCopyRecords } from "../integrity/differences/onlyCopies.ts"
 import { requireOwnSource } from "./replacedClusters.ts"
 import { planInheritedOffsets } from "../sync/groups/inheritedOffsets.ts"
@@ -195,23 +191,6 @@ const makeMonitor = Effect.gen(function*() {
   }
 })
 
-const ledgerOptions = Effect.fnUntraced(function*(topics: FlowTopics) {
-  const { flow, log, members, metrics } = yield* Flow
-  const { controlLog } = yield* Control
-  const { cluster, onGaps } = yield* Monitor
-  return {
-    flow,
-    log,
-    clusters: yield* Clusters,
-    candidate: (yield* FlowBinding).candidate,
-    controlLog,
-    reportDeleted: (at, offsets) => Effect.flatMap(findGapAmong(cluster, controlLog.cached(), at, offsets), onGaps),
-    topics: () => topics.list,
-    ownMembers: () => [...members].flatMap((source) => source.member?.()?.memberId ?? []),
-    onRepaired: metrics.recordsRepaired
-  } satisfies LedgerLifecycleOptions
-})
-
 const makeTopicPreparation = (connected: ConnectedFlow, usesLedger: boolean): FlowTopicsOptions["planRecords"] =>
   Effect.fnUntraced(function*(selected, onTarget, isFirst) {
     const { clusters, controlLog, flow } = connected
@@ -223,43 +202,29 @@ const makeTopicPreparation = (connected: ConnectedFlow, usesLedger: boolean): Fl
     return [...onlyCopies, ...synced, ...planCohort(controlLog.cached(), selected), ...keyMasks, ...checks]
   })
 
-/** No step before `correctInternalTopics` changes a cluster, except to store a source gap, or to forget an unused source. */
-const prepareTopics = Effect.gen(function*() {
-  const { config, flow, log, state } = yield* Flow
-  const clusters = yield* Clusters
-  const { candidate } = yield* FlowBinding
-  const { controlLog, joinElection, takeOvers } = yield* Control
-  const { guards, maskGate, topics } = yield* makeGuardedTopics
+/** Takes the steps of steps/steps.ts. Nothing before them changes a cluster, except to store a source gap, or to forget an unused source. */
+const takeSteps = Effect.gen(function*() {
+  const { log } = yield* Flow
+  const { follower } = yield* Control
+  const { connected, guards, maskGate, topics } = yield* makeGuardedTopics
+  const { clusters: { targetAdmin }, controlLog, flow } = connected
+  const usesLedger = (yield* FlowBinding).candidate.name === "ledger"
+  const outputs = new OutputTopics({ flow, topics, targetAdmin, beforeCreation: follower.afterFreeze, log })
   const selection = yield* topics.preview
-  const guardRecords = yield* guards.start(selection)
+  const results: StartResults = {
+    guardRecords: [],
+    deliveryLimit: Infinity,
+    recordsAtStart: controlLog.cached(),
+    schemas: null
+  }
+  const starting = { ...connected, log, usesLedger, selection, topics, guards, outputs, results }
+  for (const { start } of FLOW_STEPS) if (start !== undefined) yield* start(starting)
 
-  yield* correctInternalTopics(clusters.targetAdmin, flow, log, "all")
-  const { deadLetterVeto } = yield* protectOwnTopics({ config, flow, clusters, controlLog }, selection.topics, log)
-  if (deadLetterVeto !== null) return yield* new FlowStopped({ what: `the dead-letter ${deadLetterVeto}` })
-  // The ownership is stored first, because the offsets that this start gives the group would look like earlier progress.
-  yield* controlLog.write(selection.claims?.records ?? [])
-  const outputs = yield* openOutputs(topics)
-  yield* joinElection
-  if (candidate.name === "ledger") yield* takeOvers.takeOverFromPredecessors
-  const deliveryLimit = yield* prepareShareGroup(clusters.source, flow, selection.topics, candidate.name === "ledger")
-  yield* topics.firstRefresh
-  yield* controlLog.write(guardRecords)
-  yield* beginWithoutLedger(yield* ledgerOptions(topics))
-  const recordsAtStart = yield* startReplays({
-    flow,
-    clusters,
-    controlLog,
-    file: config.path,
-    candidate,
-    topics: selectPermitted(readCommands(controlLog.cached()), "replays", topics.list),
-    state,
-    log
-  })
-  yield* forgetOutdatedProgress(topics, recordsAtStart)
-
+  const { deliveryLimit, recordsAtStart, schemas } = results
   const blocked = yield* makeBlockedPartitions(topics)
   blocked.watchGaps((yield* makeGapBlocks).describe)
   blocked.watchTopics(maskGate.whyHeld)
+  if (schemas !== null) blocked.watchTopics(schemas.whyFailing)
   const refillGate = new RefillGate({ flow, controlLog, topics, recordsAtStart })
   const whyOtherKeys = makeKeyGate({ flow, controlLog }, (source) => topics.find(source))
   const ensureOutput = blocked.watching((topic, source, partition) =>
@@ -268,7 +233,18 @@ const prepareTopics = Effect.gen(function*() {
       (problem) => problem ?? refillGate.whyClosed(topic) ?? whyOtherKeys(source)
     )
   )
-  return { topics, guards, outputs, ensureOutput, maskGate, refillGate, blocked, deliveryLimit, recordsAtStart }
+  return {
+    topics,
+    guards,
+    outputs,
+    ensureOutput,
+    maskGate,
+    refillGate,
+    blocked,
+    deliveryLimit,
+    recordsAtStart,
+    schemas
+  }
 })
 
 /** Connects the topic refresh to the guards, once the source has proved to be the flow's own. Neither runs yet. */
@@ -314,50 +290,7 @@ const makeGuardedTopics = Effect.gen(function*() {
       forgetTopic(run, monitor, topic)
     }
   })
-  return { guards, maskGate, topics }
-})
-
-/** Creates the dead-letter topic. The other topics that lanes choose per record are created when they are first written. */
-const openOutputs = Effect.fnUntraced(function*(topics: FlowTopics) {
-  const { flow, log } = yield* Flow
-  const clusters = yield* Clusters
-  const { controlLog, follower } = yield* Control
-  const { targetAdmin } = clusters
-  const outputs = new OutputTopics({ flow, topics, targetAdmin, beforeCreation: follower.afterFreeze, log })
-  const problem = yield* outputs.ensureDeadLetterTopicAtStart
-  if (problem !== null) {
-    return yield* new FlowStopped({
-      what: `could not create the dead-letter topic ${flow.deadLetter?.topic}: ${problem.message}`
-    })
-  }
-  yield* storeDeadLetterStart(clusters.target, flow, controlLog)
-  return outputs
-})
-
-const forgetTopic = (
-  { metrics, state }: FlowHandle,
-  monitor: GapMonitor,
-  topic: RoutedTopic & { readonly source: string }
-): void => {
-  state.forgetTopic(topic.source)
-  metrics.forgetTopic(nameBeforeRouting(topic))
-  monitor.checkedPositions.delete(topic.source)
-}
-
-/** The flow's state outlasts a restart of the flow. */
-const forgetOutdatedProgress = Effect.fnUntraced(function*(topics: FlowTopics, recordsAtStart: ControlRecords) {
-  const run = yield* Flow
-  const { state } = run
-  const monitor = yield* Monitor
-  // The positions that this process remembers may be from before a replay.
-  for (const topic of new Set(listTopicReplays(recordsAtStart, topics.list).map(({ topic }) => topic.source))) {
-    state.forgetTopic(topic)
-    monitor.checkedPositions.delete(topic)
-  }
-  // Drops the status and metrics of topics that disappeared since the previous run.
-  const current = new Set(topics.names)
-  const previous = new Map(state.partitions.values().map(({ targetTopic, topic }) => [topic, targetTopic]))
-  for (const [source, target] of previous) if (!current.has(source)) forgetTopic(run, monitor, { source, target })
+  return { connected, guards, maskGate, topics }
 })
 
 const makeBlockedPartitions = Effect.fnUntraced(function*(topics: FlowTopics) {
@@ -373,28 +306,6 @@ const makeBlockedPartitions = Effect.fnUntraced(function*(topics: FlowTopics) {
       return follower.commands.stateOf(topic) === "paused" ? `it is paused; run ${resume}` : "it is promoted"
     }
   )
-})
-
-const startSchemas = Effect.gen(function*() {
-  const { config, flow, metrics, state } = yield* Flow
-  if (flow.schemas === null) return null
-  const { blocked, topics } = yield* Topics
-  const { controlLog, follower, leadership } = yield* Control
-  yield* follower.refresh
-  const { startFlowSchemas } = yield* Effect.promise(() => import("../sync/schemas/flowSchemas.ts"))
-  const schemas = yield* startFlowSchemas(config, flow, {
-    controlLog,
-    leadership,
-    state,
-    clusters: yield* Clusters,
-    topics: () => topics.list,
-    changed: topics.changed,
-    isPaused: (topic) => follower.isUnreadable || !follower.commands.may("schemas", topic),
-    onCopied: () => metrics.schemasCopied(1),
-    onPass: metrics.controlChanges
-  })
-  blocked.watchTopics(schemas.whyFailing)
-  return schemas
 })
 
 const openOffsetMap = Effect.gen(function*() {
@@ -430,7 +341,7 @@ const openLedger = Effect.gen(function*() {
   yield* (yield* Control).follower.refresh
   yield* assertNoNewReplay
   return yield* openLedgerLifecycle({
-    ...yield* ledgerOptions((yield* Topics).topics),
+    ...yield* makeLedgerOptions((yield* Topics).topics),
     offsetsTopic: (yield* OffsetMapping).offsetsTopic,
     isLeader: (yield* Control).leadership.leads
   })
@@ -450,8 +361,7 @@ export const startLayer = (config: ResolvedConfig, handle: FlowHandle) =>
     next(FlowBinding, chooseBinding),
     next(Control, openControl),
     next(Monitor, makeMonitor),
-    next(Topics, prepareTopics),
-    next(Schemas, startSchemas)
+    next(Topics, takeSteps)
   )
 
 /** What the lanes need in addition. Built only once the flow has a topic. */

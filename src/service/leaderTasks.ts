@@ -13,10 +13,11 @@ import { watchHangingTransactions } from "./hangingTransactions.ts"
 import { listOtherRoutes } from "../mirror/transforms/routed.ts"
 import { makeTombstoneWatch } from "../sync/configs/tombstones.ts"
 import { watchClients } from "./clientWatch.ts"
-import { makeControlTasks, makeProtectionCheck } from "./controlTasks.ts"
 import { watchReadiness } from "./readinessTask.ts"
 import { Clusters, Control, Flow, Ledger, OffsetMapping, Routing, Topics, Truncations } from "./services.ts"
 import { OtherStarts } from "./startSlots.ts"
+import { makeProtectionCheck } from "./steps/protection.ts"
+import { FLOW_STEPS } from "./steps/steps.ts"
 import { CONTROL_TOPIC } from "../checks/failover/readiness/serviceFindings.ts"
 import { makeEqualLogCheck } from "../integrity/equal/sourceHistory.ts"
 import { toSelectIntact } from "../integrity/truncation/intactLogs.ts"
@@ -55,7 +56,8 @@ export const runLeaderTasks = Effect.gen(function*() {
   const runAll = (all: ReadonlyArray<ControlTask>): Effect.Effect<never> =>
     runTasks(all, { state, changed: topics.changed, onPass: metrics.controlChanges })
   const selectIntact = toSelectIntact((yield* Truncations)?.findIntact ?? makeEqualLogCheck(clusters, controlLog.read))
-  const syncTasks = makeControlTasks({ ...run, clusters, chain, naming, controlLog, follower, selectIntact, topics })
+  const leading = { ...run, clusters, chain, naming, controlLog, follower, selectIntact, topics }
+  const syncTasks = FLOW_STEPS.flatMap(({ makeTask }) => makeTask?.(leading) ?? [])
   const clearGroupMetrics = Effect.sync(() => metrics.groups([]))
   // Of the topics that a transform chooses per record, only those that this process has written are known.
   const written = (): ReadonlyMap<string, number> =>
@@ -67,7 +69,7 @@ export const runLeaderTasks = Effect.gen(function*() {
     syncTasks.length === 0 ? Effect.void : leadership.whileLeading(Effect.andThen(otherStarts, runAll(syncTasks))),
     tasks.length === 0 ? Effect.void : leadership.whileLeading(Effect.ensuring(runAll(tasks), clearGroupMetrics)),
     leadership.whileLeading(runCheck(state, makeTombstoneWatch({ ...run, clusters, controlLog }, () => topics.list))),
-    leadership.whileLeading(runCheck(state, makeProtectionCheck({ ...run, clusters, controlLog, topics }))),
+    leadership.whileLeading(runCheck(state, makeProtectionCheck(leading))),
     watchReadiness(otherStarts),
     watchClients,
     runCheck(state, { owner: CONTROL_TOPIC, check: checkControlTopic, wait: CONTROL_TOPIC_CHECK_MS }),

@@ -80,10 +80,9 @@ export class Topics extends Context.Service<Topics, {
   readonly deliveryLimit: number
   /** The control records when this run started. The run follows their replays, and no later one. */
   readonly recordsAtStart: ControlRecords
+  /** Null without `schemas.mode`. */
+  readonly schemas: FlowSchemas | null
 }>()("onceover/Topics") {}
-
-/** Null without `schemas.mode`. */
-export class Schemas extends Context.Service<Schemas, FlowSchemas | null>()("onceover/Schemas") {}
 
 export class OffsetMapping extends Context.Service<OffsetMapping, FlowOffsets>()("onceover/OffsetMapping") {}
 

@@ -74,12 +74,13 @@ export const listTargetNeeds = (
 
 /**
  * A new target topic gets the configs that its source topics agree on. `onUnread` is called for one whose source topic's configs
- * could not be read.
+ * could not be read. `upcoming` has the configs of source topics that the flow has yet to create itself.
  */
 export const makeCopyPlanner = (
   { clusters, flow }: Pick<ConnectedFlow, "clusters" | "flow">,
   sourcesOf: (target: string) => ReadonlyArray<string>,
-  onUnread: (target: string, reason: string) => void
+  onUnread: (target: string, reason: string) => void,
+  upcoming: ReadonlyMap<string, TopicConfigResult> = new Map()
 ): TopicPlanner => ({
   role: "copy",
   configsOf: Effect.fnUntraced(function*(targets, defaults) {
@@ -87,7 +88,7 @@ export const makeCopyPlanner = (
     const described = yield* describeTopicConfigs(clusters.source, targets.flatMap(sourcesOf))
     return new Map(targets.map((target) => {
       const sources = sourcesOf(target).flatMap((name) => {
-        const found = described.get(name)
+        const found = upcoming.get(name) ?? described.get(name)
         if (found?.ok === true) return [found.settings]
         if (found?.gone !== false) return []
         onUnread(target, found.reason)
@@ -101,6 +102,7 @@ export const makeCopyPlanner = (
     findUnreadableSources(
       { clusters, flow },
       targets.flatMap((target) => sourcesOf(target).map((source) => ({ source, target })))
+        .filter(({ source }) => !upcoming.has(source))
     )
 })
 

@@ -18,8 +18,8 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
   },
   "refusal-only-in-run": {
     rule: "run mirrors",
-    file: "service/layers.ts",
-    find: /yield\* joinElection/,
+    file: "service/steps/protection.ts",
+    find: /if \(deadLetterVeto !== null\)/,
     replace: `if (!flow.isFailoverEnabled) return yield* new FlowStopped({ what: "refused" }); $&`,
     scene: "smaller-copy"
   }

@@ -12,7 +12,7 @@ import { orderReplays } from "../../integrity/replay/orderReplays.ts"
 import { type Facts, type GuardContext, makeFacts } from "./facts.ts"
 import type { Guard, GuardResult, GuardPhase } from "./guard.ts"
 import { makeGuards } from "./guards.ts"
-import { compareSeverity, type JudgedFinding, judgeForRun } from "../../flow/findings/policy.ts"
+import { compareSeverity } from "../../flow/findings/policy.ts"
 import { aboutFlow, describeForLog, type Finding, makeFinding } from "../../flow/findings/finding.ts"
 import { isNote, type ProblemOwner } from "../../flow/status/problems.ts"
 
@@ -72,19 +72,19 @@ const limitFindings = (
   return [...findings.slice(0, MAX_MESSAGES), makeFinding(rest[0].code, aboutFlow(flow.name), message)]
 }
 
-/** Runs the guards of these phases once and writes nothing. A finding "stops" if `run` would not start. */
+/** Runs the guards of this phase once, and writes nothing. */
 export const checkGuards = Effect.fnUntraced(function*(
   context: GuardContext,
   selection: TopicSelection,
-  phases: ReadonlyArray<GuardPhase>
+  phase: GuardPhase
 ) {
   const run = beginPass(context, selection)
-  const judged: Array<JudgedFinding> = []
-  for (const guard of makeGuards(context.flow).filter(({ when }) => phases.includes(when))) {
+  const found: Array<Finding> = []
+  for (const guard of makeGuards(context.flow).filter(({ when }) => when === phase)) {
     const { findings } = yield* run(guard)
-    judged.push(...judgeForRun(limitFindings(context, guard, findings), guard.when === "start"))
+    found.push(...limitFindings(context, guard, findings))
   }
-  return judged
+  return found
 })
 
 interface GuardState extends Pick<GuardResult, "accepted" | "findings"> {

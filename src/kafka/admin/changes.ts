@@ -122,9 +122,15 @@ const RANKS: Readonly<Record<Change["kind"], number>> = {
   "create-topic": 3
 }
 
+/** An operator looks for the copies first. */
+const ROLE_RANKS: Readonly<Record<TopicRole, number>> = { copy: 0, "dead-letter": 1, internal: 2, emitted: 3 }
+
+const rank = (change: Change): number =>
+  RANKS[change.kind] + (change.kind === "create-topic" ? ROLE_RANKS[change.role] : 0)
+
 /** The irreversible changes come first, because a terminal shows only the first few. */
 export const sortChanges = (changes: ReadonlyArray<Change>): ReadonlyArray<Change> =>
-  changes.toSorted((a, b) => Number(isIrreversible(b)) - Number(isIrreversible(a)) || RANKS[a.kind] - RANKS[b.kind])
+  changes.toSorted((a, b) => Number(isIrreversible(b)) - Number(isIrreversible(a)) || rank(a) - rank(b))
 
 const TOPIC_LABELS: Readonly<Record<TopicRole, string>> = {
   copy: "topic",

@@ -54,7 +54,9 @@ const describeUnknownGroup = Effect.fnUntraced(function*(
   const offsets = pluralize(count, "offset")
   const message = `the ledger ${name} belongs to group ${groups}, but group.id is ${options.groupId} now. ` +
     `That group has processed ${offsets} that the ledger does not contain, so it is unknown whether those records are mirrored`
-  const text = `Set group.id to ${known.at(-1)} or to a group that has not read these topics yet (neither causes duplicates)`
+  const text = `Set group.id to ${
+    known.at(-1)
+  } or to a group that has not read these topics yet (neither causes duplicates)`
   return { message, remedies: [{ text }, { text: "Use another flow name" }] } satisfies Advice
 })
 
@@ -82,7 +84,9 @@ export const assertGroupKnown = Effect.fnUntraced(function*(options: LedgerGroup
   const known = listLedgerGroups(yield* controlLog.read)
   if (!acceptsGroup(known, groupId)) {
     const refusal = yield* describeUnknownGroup(options, ledger.topic.name, known, readLedgerView(ledger))
-    if (refusal !== null) return yield* new BindingStopped({ binding: "ledger", isPermanent: true, what: describeFinding(refusal) })
+    if (refusal !== null) {
+      return yield* new BindingStopped({ binding: "ledger", isPermanent: true, what: describeFinding(refusal) })
+    }
   }
   if (!known.includes(groupId)) yield* controlLog.write([planLedgerGroup(groupId)])
 })

@@ -11,7 +11,12 @@
  */
 import { Effect } from "effect"
 import { readTopicDefaults } from "../../kafka/admin/createTopics.ts"
-import { type ConfigValues, type DescribedConfig, describeTopicConfigs } from "../../kafka/admin/describeConfigs.ts"
+import {
+  type ConfigValues,
+  type DescribedConfig,
+  describeTopicConfigs,
+  type TopicConfigResult
+} from "../../kafka/admin/describeConfigs.ts"
 import { findTopics } from "../../kafka/admin/findTopics.ts"
 import { listReachableStartOffsets } from "../../kafka/admin/listOffsets.ts"
 import type { Cluster } from "../../kafka/wire/cluster.ts"
@@ -48,6 +53,8 @@ export interface ConfigPlanOptions {
   readonly histories?: ReadonlyMap<string, ConfigHistory>
   /** The target topics that have further sources. Default: none. */
   readonly merged?: MergedTargets["roles"]
+  /** For `check`: the configs of the source topics that the flow has yet to create itself. */
+  readonly upcoming?: ReadonlyMap<string, TopicConfigResult>
 }
 
 export interface ConfigPlan {
@@ -98,28 +105,30 @@ interface DescribedPair {
 }
 
 /** A topic that either cluster lacks is in neither list. */
-const describePairs = Effect.fnUntraced(function*({ merged, source, targetAdmin, topics }: ConfigPlanOptions) {
-  const routes = topics()
-  const sources = yield* describeTopicConfigs(source, routes.map((route) => route.source))
-  const targets = yield* describeTopicConfigs(targetAdmin, routes.map((route) => route.target))
-  const described: Array<DescribedPair> = []
-  const unreadable: Array<{ readonly topic: string; readonly reason: string }> = []
-  for (const [topic, ofTopic] of Map.groupBy(routes, (route) => route.target)) {
-    const ofSources = ofTopic.map((route) => sources.get(route.source))
-    const ofTarget = targets.get(topic)
-    for (const result of [...ofSources, ofTarget]) {
-      if (result?.ok === false && !result.gone) unreadable.push({ topic, reason: result.reason })
+const describePairs = Effect.fnUntraced(
+  function*({ merged, source, targetAdmin, topics, upcoming }: ConfigPlanOptions) {
+    const routes = topics()
+    const sources = yield* describeTopicConfigs(source, routes.map((route) => route.source))
+    const targets = yield* describeTopicConfigs(targetAdmin, routes.map((route) => route.target))
+    const described: Array<DescribedPair> = []
+    const unreadable: Array<{ readonly topic: string; readonly reason: string }> = []
+    for (const [topic, ofTopic] of Map.groupBy(routes, (route) => route.target)) {
+      const ofSources = ofTopic.map((route) => upcoming?.get(route.source) ?? sources.get(route.source))
+      const ofTarget = targets.get(topic)
+      for (const result of [...ofSources, ofTarget]) {
+        if (result?.ok === false && !result.gone) unreadable.push({ topic, reason: result.reason })
+      }
+      const read = ofSources.flatMap((result) => result?.ok === true ? [result.settings] : [])
+      if (read.length < ofSources.length || ofTarget?.ok !== true) continue
+      const role = merged?.get(topic)
+      const onSource = mergeConfigs(read).common.filter(({ name }) => role !== "joined" || TOPIC_LIMITS.has(name))
+      const onTarget = ofTarget.settings
+      const followed = role === undefined ? onSource : mergeWithTarget(onSource, onTarget, role !== "unknown")
+      described.push({ topic, onSource, onTarget, followed })
     }
-    const read = ofSources.flatMap((result) => result?.ok === true ? [result.settings] : [])
-    if (read.length < ofSources.length || ofTarget?.ok !== true) continue
-    const role = merged?.get(topic)
-    const onSource = mergeConfigs(read).common.filter(({ name }) => role !== "joined" || TOPIC_LIMITS.has(name))
-    const onTarget = ofTarget.settings
-    const followed = role === undefined ? onSource : mergeWithTarget(onSource, onTarget, role !== "unknown")
-    described.push({ topic, onSource, onTarget, followed })
+    return { described, unreadable }
   }
-  return { described, unreadable }
-})
+)
 
 /** `defaults` are the target cluster's topic configs, which apply once the sync removes an override. */
 const planTopic = (

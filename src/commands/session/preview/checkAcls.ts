@@ -4,7 +4,8 @@ import { adminSettings, sourceSettings, targetSettings } from "../../../config/c
 import { transactionalIdOf } from "../../../txn/ledger/knownTransactions.ts"
 import type { WireError } from "../../../kafka/wire/errors.ts"
 import { describePrincipal, UNNAMED_PRINCIPAL } from "../../../kafka/wire/security/principal.ts"
-import type { CheckContext } from "./checkContext.ts"
+import type { ConnectedFlow } from "../../../topics/connectedFlow.ts"
+import type { MirroredTopic } from "../../../topics/selectTopics.ts"
 import { groupFilter, listSourceGroups } from "../../../sync/groups/selectGroups.ts"
 import {
   type AclSubject,
@@ -45,6 +46,15 @@ import {
   UNREADABLE_GROUPS
 } from "./requiredAcls.ts"
 
+interface AclCheck extends ConnectedFlow {
+  readonly topics: ReadonlyArray<MirroredTopic>
+  /** The effective guarantee, or null if the flow would not run. */
+  readonly guarantee: "exactly-once" | "at-least-once" | null
+  /** Whether a target topic exists. */
+  readonly exists: (target: string) => boolean
+  readonly binding: string | null
+}
+
 type MissingAcls = Effect.Effect<ReadonlyArray<MissingAcl>, WireError>
 
 /** What one client needs on some resources. One request tests most of it. */
@@ -71,7 +81,7 @@ const collect = (checks: ReadonlyArray<MissingAcls>): MissingAcls =>
 
 /** Brokers omit what the principal may not describe, so the file's literal names are tested too. */
 const listSelectedNames = Effect.fnUntraced(function*(
-  { clusters, config, controlLog, exists, flow, topics }: CheckContext,
+  { clusters, config, controlLog, exists, flow, topics }: AclCheck,
   readsGroups: boolean
 ): Effect.fn.Return<Record<SelectedNames, ReadonlyArray<string>>, WireError> {
   const { groups, groupsExclude } = flow.offsets
@@ -129,7 +139,7 @@ const findDenies = (config: ResolvedConfig, acls: ReadonlyArray<Acl>, missing: M
 }
 
 const addRemovals = Effect.fnUntraced(
-  function*({ clusters, config, flow }: CheckContext, all: ReadonlyArray<MissingAcl>) {
+  function*({ clusters, config, flow }: AclCheck, all: ReadonlyArray<MissingAcl>) {
     const listAcls = (alias: string, cluster: Cluster) =>
       all.some((one) => one.cluster === alias) ? orIfDenied(fetchAcls(cluster), null) : Effect.succeed(null)
     const onSource = yield* listAcls(flow.source, clusters.source)
@@ -143,7 +153,7 @@ const addRemovals = Effect.fnUntraced(
 )
 
 /** Returns the missing ACLs, by feature, principal and resource. */
-export const findMissingAcls = Effect.fnUntraced(function*(context: CheckContext) {
+export const findMissingAcls = Effect.fnUntraced(function*(context: AclCheck) {
   const { clusters, config, flow } = context
   const subjects: Record<FlowClient, AclSubject> = {
     reader: { cluster: clusters.source, principal: describePrincipal(sourceSettings(config, flow)) },

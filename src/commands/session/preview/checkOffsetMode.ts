@@ -18,6 +18,7 @@ import { MARKER_RISK } from "../../../checks/failover/markerClients.ts"
 import { checkMarkerClients } from "./checkClients.ts"
 import { describeIsolation } from "./isolation.ts"
 import { aboutFlow, aboutTopic, type Finding, makeFinding, makeFindings } from "../../../flow/findings/finding.ts"
+import { toNotes } from "../../../kafka/admin/changes.ts"
 import { describeTopicConfigs } from "../../../kafka/admin/describeConfigs.ts"
 import { fetchPartition } from "../../../kafka/group/fetch/fetchPartition.ts"
 import { readExpirationMs } from "../../../integrity/equal/append.ts"
@@ -89,13 +90,13 @@ export const checkEqualOffsets = Effect.fnUntraced(function*(
   const checked = yield* Effect.forEach(logs, checkPartition, { concurrency: CONCURRENCY })
   const existing = yield* describeTopicConfigs(targetAdmin, topics.map((topic) => topic.target), [COMPRESSION])
   const configs = yield* planTargetConfigs({ clusters, flow }, topics, existing)
-  const changes: Array<string> = []
+  const notes: Array<string> = []
   const findings: Array<Finding> = []
   for (const [topic, partitions] of Map.groupBy(checked, ({ at }) => at.topic)) {
     const blocked = partitions.find(({ problem }) => problem !== null)
     const padding = partitions.reduce((sum, one) => sum + one.padding, 0)
     const cost = describeCost(padding, configs.get(partitions[0]?.at.target ?? "")?.get(COMPRESSION))
-    if (blocked === undefined) changes.push(`topic ${topic} qualifies for offsets: equal${padding > 0 ? cost : ""}`)
+    if (blocked === undefined) notes.push(`topic ${topic} qualifies for offsets: equal${padding > 0 ? cost : ""}`)
     else {
       const message = `${partitionNameOf(blocked.at)} does not qualify for offsets: equal: ${blocked.problem}`
       findings.push(makeFinding("equal-offsets-blocked", aboutTopic(topic), message))
@@ -109,7 +110,7 @@ export const checkEqualOffsets = Effect.fnUntraced(function*(
     const message = describeOldRecords(oldest.at, expirationMs)
     findings.push(makeFinding("producer-id-expires", aboutTopic(oldest.at.topic), message, { remedies }))
   }
-  return { changes, findings }
+  return { changes: toNotes(flow.target, notes), findings }
 })
 
 const HOUR_MS = 3_600_000

@@ -8,11 +8,11 @@ import type { MappedRecord, MappedRecords } from "../../../sync/schemas/idCheck.
 import type { ConnectedFlow } from "../../../topics/connectedFlow.ts"
 import { spareHeartbeats } from "../../../topics/heartbeatContents.ts"
 import { needsProvenance, withProvenance } from "../../../topics/provenance.ts"
-import type { CheckContext } from "./checkContext.ts"
+import type { MirroredTopic } from "../../../topics/selectTopics.ts"
 
 const FETCH_BYTES = 256 * 1024
 
-export type SampleContext = ConnectedFlow & Pick<CheckContext, "topics">
+export type SampleContext = ConnectedFlow & { readonly topics: ReadonlyArray<MirroredTopic> }
 
 export interface SampledRange extends PartitionRange {
   /** The target topic before transforms. */

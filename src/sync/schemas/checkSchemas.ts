@@ -1,14 +1,15 @@
 /** The schemas that a flow would copy, and the ids in each topic's newest records that it could not handle. */
 import { Effect } from "effect"
-import { listReachableHighWatermarks, listReachableStartOffsets } from "../../../kafka/admin/listOffsets.ts"
-import type { ResolvedConfig, ResolvedFlow } from "../../../config/types.ts"
-import { readRange } from "../../../kafka/group/fetch/rangeReader.ts"
-import { limitMessages } from "../../../sync/schemas/flowSchemas.ts"
-import { previewSchemas } from "../../../sync/schemas/preview.ts"
-import { partitionName } from "../../../kafka/wire/partitionName.ts"
-import { openSchemaCheck } from "../../../sync/schemas/idCheck.ts"
-import type { CheckContext } from "./checkContext.ts"
-import { failAfter } from "../../../util/timeout.ts"
+import { listReachableHighWatermarks, listReachableStartOffsets } from "../../kafka/admin/listOffsets.ts"
+import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
+import { readRange } from "../../kafka/group/fetch/rangeReader.ts"
+import { limitMessages } from "./flowSchemas.ts"
+import { previewSchemas } from "./preview.ts"
+import { partitionName } from "../../kafka/wire/partitionName.ts"
+import { openSchemaCheck } from "./idCheck.ts"
+import type { FlowClusters } from "../../flow/connect.ts"
+import type { MirroredTopic } from "../../topics/selectTopics.ts"
+import { failAfter } from "../../util/timeout.ts"
 
 const SAMPLE_OFFSETS = 100
 const SAMPLE_TIMEOUT_MS = 15_000
@@ -16,7 +17,8 @@ const SAMPLE_TIMEOUT_MS = 15_000
 export const checkSchemas = Effect.fnUntraced(function*(
   config: ResolvedConfig,
   flow: ResolvedFlow,
-  { clusters, topics }: Pick<CheckContext, "clusters" | "topics">
+  clusters: FlowClusters,
+  topics: ReadonlyArray<MirroredTopic>
 ) {
   const options = { clusters, topics: () => topics }
   const preview = yield* previewSchemas(config, flow, options)

@@ -1,23 +1,24 @@
-/** Announces what a flow would close or open on a target that is open by default, and finds the topics that it could not close. */
+/**
+ * On a target that is open by default, closes the flow's topics to those whom the source denies them (sync/acls/protectTopics.ts).
+ * The plan announces what would be closed or opened, and finds the topics that could not be closed.
+ */
 import { Effect } from "effect"
-import { aboutFlow, describeFinding, type Finding, makeFinding } from "../../../flow/findings/finding.ts"
-import { orIfDenied } from "../../../kafka/wire/denied.ts"
-import { toNotes } from "../../../kafka/admin/changes.ts"
+import { aboutFlow, describeFinding, type Finding, makeFinding } from "../../flow/findings/finding.ts"
+import { FlowStopped } from "../../flow/errors.ts"
+import type { PeriodicCheck } from "../../flow/status/periodicCheck.ts"
+import { orIfDenied } from "../../kafka/wire/denied.ts"
+import { toNotes } from "../../kafka/admin/changes.ts"
 import {
   adviseOnUnlisted,
   describeChanges,
   describeRemarks,
   explainExposure
-} from "../../../sync/acls/protectionMessages.ts"
-import type { ProtectionChange } from "../../../sync/acls/protectionPlan.ts"
-import {
-  findObstacle,
-  type ProtectedFlow,
-  type Protection,
-  readProtection
-} from "../../../sync/acls/protectionState.ts"
-import { PROBE_NOTE, toChanges } from "../../../sync/acls/stepMessages.ts"
-import type { MirroredTopic } from "../../../topics/selectTopics.ts"
+} from "../../sync/acls/protectionMessages.ts"
+import type { ProtectionChange } from "../../sync/acls/protectionPlan.ts"
+import { findObstacle, type Protection, readProtection } from "../../sync/acls/protectionState.ts"
+import { protectOwnTopics } from "../../sync/acls/protectTopics.ts"
+import { PROBE_NOTE, toChanges } from "../../sync/acls/stepMessages.ts"
+import type { FlowStep, LeadingFlow } from "./step.ts"
 
 const reportUnclosed = (protection: Protection, change: ProtectionChange): ReadonlyArray<Finding> => {
   const { name, role, state } = change.topic
@@ -61,12 +62,27 @@ const listChanges = (protection: Protection, possible: ReadonlyArray<ProtectionC
   return [...toNotes(cluster, notes), ...toChanges(cluster, steps)]
 }
 
-export const checkProtection = Effect.fnUntraced(
-  function*(connected: ProtectedFlow, topics: ReadonlyArray<MirroredTopic>) {
+export const topicProtection: FlowStep = {
+  plan: Effect.fnUntraced(function*(previewed) {
+    const topics = [...previewed.mapping.topics, ...previewed.upcoming.topics]
     // A denied Metadata request must not abort the report, which names the missing ACLs.
-    const protection = yield* orIfDenied(readProtection(connected, topics), null)
-    if (protection === null) return { findings: [], changes: [] }
-    const possible = protection.changes.filter((change) => findObstacle(protection, change) === null)
-    return { findings: listFindings(protection, possible), changes: listChanges(protection, possible) }
-  }
-)
+    const found = yield* orIfDenied(readProtection(previewed, topics), null)
+    if (found === null) return {}
+    const possible = found.changes.filter((change) => findObstacle(found, change) === null)
+    return { findings: listFindings(found, possible), changes: listChanges(found, possible) }
+  }),
+  start: Effect.fnUntraced(function*({ clusters, config, controlLog, flow, log, selection }) {
+    const { deadLetterVeto } = yield* protectOwnTopics({ config, flow, clusters, controlLog }, selection.topics, log)
+    if (deadLetterVeto !== null) return yield* new FlowStopped({ what: `the dead-letter ${deadLetterVeto}` })
+  })
+}
+
+/** The leader repeats the step, also without the ACL sync. */
+export const makeProtectionCheck = (leading: LeadingFlow): PeriodicCheck => ({
+  owner: "protection",
+  check: Effect.suspend(() => protectOwnTopics(leading, leading.topics.list, leading.log)).pipe(
+    Effect.map(({ problems }) => problems)
+  ),
+  wait: Effect.sleep(leading.flow.control.syncAclsIntervalMs),
+  nextChange: () => leading.topics.changed.next
+})
