@@ -23,7 +23,7 @@ import { differences, type SharedSettings, sharedSettings } from "./sharedSettin
 import { orIfDenied } from "../../kafka/wire/denied.ts"
 import type { ProcessAddress } from "../status/peers.ts"
 import type { ProblemOwner } from "../status/problems.ts"
-import { aboutFlow, makeFinding } from "../findings/finding.ts"
+import { aboutFlow, type Finding, makeFinding, makeFindings } from "../findings/finding.ts"
 
 /**
  * Raise this when a process or a command must know what another process does. The release before protocol 1 announces no number.
@@ -238,12 +238,13 @@ export const readRunningSettings = (target: Cluster, flow: string): Effect.Effec
 export const checkOtherProcesses = (
   target: Cluster,
   options: ProcessOptions
-): Effect.Effect<ReadonlyArray<string>> => {
+): Effect.Effect<ReadonlyArray<Finding>> => {
   const { name } = options.flow
   return retryOnCoordinator(target, name, describeLeaderGroup(target, name)).pipe(
     Effect.map(({ members }) => {
       const variants = groupBySettings(members.map(({ memberMetadata }) => memberMetadata))
-      return [...findWarnings(name, describeProcess(options).settings, variants).values()]
+      const warnings = findWarnings(name, describeProcess(options).settings, variants)
+      return makeFindings("other-processes", aboutFlow(name), [...warnings.values()])
     }),
     Effect.catch(() => Effect.succeed([]))
   )

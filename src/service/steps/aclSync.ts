@@ -3,7 +3,14 @@ import { Effect } from "effect"
 import type { ResolvedFlow } from "../../config/types.ts"
 import { controlTopicName } from "../../flow/control/controlLog.ts"
 import { ACL_APIS, forgetAfterSync } from "../../flow/control/unansweredRequests.ts"
-import { aboutFlow, type Finding, makeFinding, makeFindings, makeTaskFailure, makeTaskNote } from "../../flow/findings/finding.ts"
+import {
+  aboutFlow,
+  type Finding,
+  makeFinding,
+  makeFindings,
+  makeTaskFailure,
+  makeTaskNote
+} from "../../flow/findings/finding.ts"
 import { ACLS_TASK } from "../../flow/status/taskAges.ts"
 import { onDemand, toNotes } from "../../kafka/admin/changes.ts"
 import { isDenied } from "../../kafka/wire/denied.ts"

@@ -5,7 +5,6 @@
 import { Effect } from "effect"
 import { correctInternalTopics } from "../../checks/guards/internalTopics.ts"
 import { checkOtherProcesses } from "../../flow/control/otherProcesses.ts"
-import { aboutFlow, makeFindings } from "../../flow/findings/finding.ts"
 import { historyTopicName } from "../../offsets/historyTopic.ts"
 import { ledgerTopicName } from "../../txn/ledger/ledgerTopic.ts"
 import { Control } from "../services.ts"
@@ -43,10 +42,8 @@ const ownership: FlowStep = {
 
 /** Joins the flow's other processes, and frees the partitions of those that this one replaces. */
 const election: FlowStep = {
-  plan: Effect.fnUntraced(function*(previewed) {
-    const differences = yield* checkOtherProcesses(previewed.clusters.target, previewed)
-    return { findings: makeFindings("other-processes", aboutFlow(previewed.flow.name), differences) }
-  }),
+  plan: (previewed) =>
+    Effect.map(checkOtherProcesses(previewed.clusters.target, previewed), (findings) => ({ findings })),
   start: Effect.fnUntraced(function*({ usesLedger }) {
     const { joinElection, takeOvers } = yield* Control
     yield* joinElection

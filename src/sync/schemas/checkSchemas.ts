@@ -2,6 +2,7 @@
 import { Effect } from "effect"
 import { listReachableHighWatermarks, listReachableStartOffsets } from "../../kafka/admin/listOffsets.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
+import { aboutFlow, makeFindings } from "../../flow/findings/finding.ts"
 import { readRange } from "../../kafka/group/fetch/rangeReader.ts"
 import { limitMessages } from "./flowSchemas.ts"
 import { previewSchemas } from "./preview.ts"
@@ -22,7 +23,7 @@ export const checkSchemas = Effect.fnUntraced(function*(
 ) {
   const options = { clusters, topics: () => topics }
   const preview = yield* previewSchemas(config, flow, options)
-  if (preview.problems.length > 0) return preview
+  if (preview.findings.some(({ severity }) => severity === "problem")) return preview
   const cluster = clusters.source
   const reading = { cluster, committed: false, purpose: "check-schemas", maxBytes: 256 * 1024, onProgress: () => {} }
   const starts = yield* listReachableStartOffsets(cluster, topics)
@@ -47,5 +48,6 @@ export const checkSchemas = Effect.fnUntraced(function*(
       ),
     { concurrency: 4 }
   )
-  return { ...preview, warnings: [...preview.warnings, ...limitMessages(found.flat())] }
+  const ofRecords = makeFindings("schema-not-copied", aboutFlow(flow.name), limitMessages(found.flat()))
+  return { ...preview, findings: [...preview.findings, ...ofRecords] }
 })

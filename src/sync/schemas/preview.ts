@@ -1,6 +1,8 @@
 /** For `check`: what copying the schemas would do, and what would prevent it. Writes nothing. */
 import { Effect } from "effect"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"
+import { aboutFlow, makeFindings } from "../../flow/findings/finding.ts"
+import type { Change } from "../../kafka/admin/changes.ts"
 import { pluralize } from "../../util/plural.ts"
 import { limitMessages } from "./flowSchemas.ts"
 import { describeEncryption, isEncrypted } from "./formats.ts"
@@ -9,16 +11,17 @@ import { catchPatternTimeout, type CopierOptions, openContext, type SchemaContex
 import type { RegistryCall } from "./registry.ts"
 import { makeVersionCopier } from "./versionCopier.ts"
 
-const preview = Effect.fnUntraced(function*(context: SchemaContext) {
+const preview = Effect.fnUntraced(function*(flow: ResolvedFlow, context: SchemaContext) {
   const { catalog, mirrored, route, settings, source, target, writer } = context
   const problems = new Set<string>()
+  const reportProblems = () => makeFindings("schemas-unusable", aboutFlow(flow.name), limitMessages([...problems]))
   const attempt = <A>(call: RegistryCall<A>) =>
     Effect.catch(catchPatternTimeout(call), ({ message }) => Effect.sync(() => void problems.add(message)))
   const [all] = yield* Effect.all([
     attempt(Effect.map(source.subjects(), (names) => names.map(route))),
     attempt(target.subjects())
   ], { concurrency: 2 })
-  if (all === undefined || problems.size > 0) return { changes: [], problems: [...problems], warnings: [] }
+  if (all === undefined || problems.size > 0) return { changes: [], findings: reportProblems() }
   const routes = all.filter(({ isSelected }) => isSelected)
   const unselected = all.filter(({ isSelected, topic }) => !isSelected && topic !== null && mirrored().has(topic))
     .map(({ subject }) =>
@@ -49,14 +52,19 @@ const preview = Effect.fnUntraced(function*(context: SchemaContext) {
   const count = [...missing.values()].reduce((sum, ids) => sum + ids.size, 0)
   const what = `${pluralize(count, "schema version")} to ${pluralize(missing.size, "subject")} in ${target.name}`
   const hint = settings.subjects === null ? "; list the subjects of RecordNameStrategy in schemas.subjects" : ""
+  const change: Change = {
+    kind: "copy-schemas",
+    cluster: flow.target,
+    message: `would copy ${what} (${settings.mode})`
+  }
+  const warnings = routes.length === 0
+    ? [`no subject in ${source.name} currently matches the flow${hint}`]
+    : limitMessages([...unselected, ...encrypted.map(({ subject }) => describeEncryption(`subject ${subject}`))])
   return {
-    changes: count === 0 ? [] : [`would copy ${what} (${settings.mode})`],
-    problems: limitMessages([...problems]),
-    warnings: routes.length === 0
-      ? [`no subject in ${source.name} currently matches the flow${hint}`]
-      : limitMessages([...unselected, ...encrypted.map(({ subject }) => describeEncryption(`subject ${subject}`))])
+    changes: count === 0 ? [] : [change],
+    findings: [...reportProblems(), ...makeFindings("schema-not-copied", aboutFlow(flow.name), warnings)]
   }
 })
 
 export const previewSchemas = (config: ResolvedConfig, flow: ResolvedFlow, options: CopierOptions) =>
-  Effect.scoped(Effect.flatMap(openContext(config, flow, options), preview))
+  Effect.scoped(Effect.flatMap(openContext(config, flow, options), (context) => preview(flow, context)))
