@@ -2,6 +2,7 @@
 import { Effect, Exit, Option, Schedule, Schema } from "effect"
 import { unescape } from "node:querystring"
 import { REVERSE_SUFFIX } from "../config/flowSettings.ts"
+import { ConfigError, problem } from "../config/problems.ts"
 import type { ResolvedConfig } from "../config/types.ts"
 import { partitionNameOf } from "../kafka/wire/partitionName.ts"
 import { hasStrayUserInfo, HIDDEN, holdsSecret } from "../kafka/wire/settings.ts"
@@ -524,8 +525,20 @@ export const watchStatus = (
   )
 }
 
+const INVALID_FILE =
+  "a service that is running has not applied this file. To see its status, pass its address with --url, in place of the file"
+
+const loadServiceFile = (file: string, io: CommandIo, flow?: string | null) =>
+  Effect.mapError(
+    loadFile(file, io, flow),
+    (error) =>
+      error instanceof ConfigError
+        ? new ConfigError({ file, problems: [...error.problems, problem("", INVALID_FILE)] })
+        : error
+  )
+
 const runStatus = Effect.fnUntraced(function*(args: WithAll<StatusArgs>, io: CommandIo) {
-  const url = "url" in args ? args.url : locateService(yield* loadFile(args.file, io, args.flow))
+  const url = "url" in args ? args.url : locateService(yield* loadServiceFile(args.file, io, args.flow))
   if (typeof url === "string") return yield* new UsageError({ what: url })
   const audience = findAudience(args, io)
   const read = Effect.flatMap(fetchStatus(url), selectFlow(args.flow))

@@ -4,6 +4,7 @@
  * A running flow sees the other flows of the latest file, and applies them at its next record, refresh or sync. So it restarts only
  * if its own settings, modules or clusters have changed, or if the loops of its own topics have, which some guards check only at the start.
  */
+import { Effect } from "effect"
 import { isDeepStrictEqual } from "node:util"
 import { isSameCluster } from "../config/sameCluster.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../config/types.ts"
@@ -11,7 +12,8 @@ import { aboutFlow, makeFinding } from "../flow/findings/finding.ts"
 import { inOrder } from "../flow/findings/remedy.ts"
 import { makeCommand } from "../flow/findings/commandText.ts"
 import { NOT_LOGGED, type ProblemOwner } from "../flow/status/problems.ts"
-import { listModules } from "../mirror/transforms/moduleVersions.ts"
+import { loadModule } from "../mirror/transforms/build.ts"
+import { listModules, locateModule } from "../mirror/transforms/moduleVersions.ts"
 import { isInnerHopOfRing, loopsBack } from "../topics/topology.ts"
 import { plainError } from "../util/plainError.ts"
 import { listFirst } from "../util/text.ts"
@@ -85,6 +87,15 @@ export const isFlowUnchanged = (
   })
   return isDeepStrictEqual(old, current)
 }
+
+/** Rejects a file whose new or edited module cannot be loaded, before a flow is stopped for it. */
+export const requireModules = Effect.fnUntraced(function*(before: ResolvedConfig, after: ResolvedConfig) {
+  const known = new Set(before.flows.filter(({ enabled }) => enabled).flatMap(listModules))
+  const specs = after.flows.filter(({ enabled }) => enabled).flatMap(({ transforms }) => transforms)
+  for (const spec of specs.filter((one) => one.type === "module" && !known.has(locateModule(one)))) {
+    yield* Effect.mapError(loadModule(spec), ({ message }) => new ReloadRejected({ what: message }))
+  }
+})
 
 /** The changed top-level keys that take effect only when the process starts. */
 export const findStartupOnlyChanges = (before: ResolvedConfig, after: ResolvedConfig): ReadonlyArray<string> =>

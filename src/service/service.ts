@@ -31,7 +31,14 @@ import type { FlowHandle } from "./flowHandle.ts"
 import { hasNoFlowStarted, type Supervised, superviseFlow, type Supervision } from "./flowSupervisor.ts"
 import { showLastKnownState } from "./lastKnownState.ts"
 import { releaseIdleMemory } from "./idleMemory.ts"
-import { findStartupOnlyChanges, followFile, isFlowUnchanged, ReloadRejected, reportReload } from "./reload.ts"
+import {
+  findStartupOnlyChanges,
+  followFile,
+  isFlowUnchanged,
+  ReloadRejected,
+  reportReload,
+  requireModules
+} from "./reload.ts"
 import { FlowState } from "../flow/status/flowState.ts"
 import { sampleFlows } from "../flow/status/statusDocument.ts"
 import { checkConditions, reportStatus } from "./summary/report.ts"
@@ -355,6 +362,7 @@ const reload = Effect.fnUntraced(
     const { config, flows } = running
     const enabled = next.flows.filter((flow) => flow.enabled)
     if (enabled.length === 0) return yield* new ReloadRejected({ what: `${next.path}: no flow is enabled` })
+    yield* requireModules(config, next)
     reportReload(flows.map(({ handle }) => handle), next.path, [])
     inheritIdentities(config, next)
     // A reverse flow stops and starts with its flow.

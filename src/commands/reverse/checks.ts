@@ -51,7 +51,7 @@ export const judgeOppositeFlow = (
 ): ReadonlyArray<Finding> => {
   const problems = listStopping(runFindings).map(describeFinding)
   const remedies = [{
-    text: "To list the grants that it needs",
+    text: "Grant that ACL. To list the others that the flow needs",
     command: makeCommand("check", file, { "print-acls": true })
   }]
   return [

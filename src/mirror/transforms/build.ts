@@ -25,14 +25,9 @@ const OPEN_TIMEOUT_MS = 300_000
 /** A module's `close` must not hold up a shutdown. */
 const CLOSE_TIMEOUT_MS = 5_000
 
-/** The module's resources are closed with the scope. */
-const openModule = Effect.fnUntraced(function*(
-  spec: TransformSpec,
-  wrapThrown: WrapThrown
-): Effect.fn.Return<Transform, TransformError, Scope.Scope> {
-  const path = spec.params.get("path") ?? ""
-  const { params } = readCallSettings(spec)
-  const unusable = (what: string) => new TransformError({ message: `transform "${spec.name}": ${path} ${what}` })
+const makeAttempts = (spec: TransformSpec, wrapThrown: WrapThrown) => {
+  const unusable = (what: string) =>
+    new TransformError({ message: `transform "${spec.name}": ${spec.params.get("path")} ${what}` })
   const attempt = <A>(failure: string, limitMs: number, run: () => A | PromiseLike<A>) =>
     Effect.tryPromise({
       try: async () => await run(),
@@ -43,19 +38,32 @@ const openModule = Effect.fnUntraced(function*(
     }).pipe(
       Effect.timeoutOrElse({ duration: limitMs, orElse: () => unusable(`${failure} within ${limitMs / 1_000} s`) })
     )
+  return { attempt, unusable }
+}
 
+/** Imports a module, and calls nothing in it. */
+export const loadModule = Effect.fnUntraced(function*(spec: TransformSpec, wrapThrown: WrapThrown = showThrown) {
+  const { attempt, unusable } = makeAttempts(spec, wrapThrown)
   const loaded = yield* attempt<Record<string, unknown>>(
     "cannot be loaded",
     OPEN_TIMEOUT_MS,
     () => import(locateModule(spec))
   )
-  const exported = [loaded["transform"], loaded["default"]].find(Predicate.isFunction)
-  if (exported !== undefined) return exported as Transform
-  if (!Predicate.isFunction(loaded["createTransform"])) {
-    return yield* unusable("exports no function named transform or createTransform")
-  }
-  const create = loaded["createTransform"] as CreateTransform
-  const instance = yield* attempt("cannot be opened", OPEN_TIMEOUT_MS, () => create(params))
+  const transform = [loaded["transform"], loaded["default"]].find(Predicate.isFunction)
+  if (transform !== undefined) return { transform: transform as Transform }
+  if (Predicate.isFunction(loaded["createTransform"])) return { create: loaded["createTransform"] as CreateTransform }
+  return yield* unusable("exports no function named transform or createTransform")
+})
+
+/** The module's resources are closed with the scope. */
+const openModule = Effect.fnUntraced(function*(
+  spec: TransformSpec,
+  wrapThrown: WrapThrown
+): Effect.fn.Return<Transform, TransformError, Scope.Scope> {
+  const { create, transform } = yield* loadModule(spec, wrapThrown)
+  if (transform !== undefined) return transform
+  const { attempt, unusable } = makeAttempts(spec, wrapThrown)
+  const instance = yield* attempt("cannot be opened", OPEN_TIMEOUT_MS, () => create(readCallSettings(spec).params))
   if (!Predicate.isFunction(instance?.transform)) {
     return yield* unusable("must return { transform, close } from createTransform")
   }

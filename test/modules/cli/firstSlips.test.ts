@@ -77,3 +77,12 @@ it.effect.each(["\"east\"", "o'hare"])(
       assert.include(lines[0], `clusters lists ${alias}, whose quotes are part of the alias; remove them`)
     })
 )
+
+it.live("status names the slip in the file, and how to reach the service that still runs", () =>
+  Effect.gen(function*() {
+    const file = join(folder, "edited.yaml")
+    writeFileSync(file, JSON.stringify(minimal({}, { topicz: ["orders"] })))
+    const { code, printed } = yield* runCommand("status", file)
+    assert.strictEqual(code, 2, printed)
+    assert.match(printed, /topicz is not a setting.*\n.*has not applied this file.*--url/)
+  }))

@@ -7,8 +7,8 @@ import { CATALOG } from "../../../catalog/catalog.ts"
 import type { FlowReader } from "../../../checks/failover/reader.ts"
 import type { FailoverSnapshot, TopicSnapshot } from "../../../checks/failover/snapshot.ts"
 import { findStandbyWrites, StandbyWatch } from "../../../checks/failover/standbyWrites.ts"
-import { findStrandedRecords } from "../../../checks/failover/stranded.ts"
-import { isComparable, toNames } from "../../../checks/failover/topicInventory.ts"
+import { findStrandedRecords, readStrandedTails } from "../../../checks/failover/stranded.ts"
+import { isComparable, isPromoted, toNames } from "../../../checks/failover/topicInventory.ts"
 import { omitIfFailoverDisabled } from "../../../checks/failover/unplanned.ts"
 import { offsetModeOf } from "../../../config/offsetMode.ts"
 import { isFailoverRuledOut } from "../../../config/purpose.ts"
@@ -17,6 +17,8 @@ import type { ControlRecords } from "../../../flow/control/recordKind.ts"
 import { FlowStopped, type OpenError, StartRefused, Unavailable } from "../../../flow/errors.ts"
 import { makeCommand } from "../../../flow/findings/commandText.ts"
 import { aboutFlow, type Finding, makeFinding } from "../../../flow/findings/finding.ts"
+import { requireKnown } from "../../../flow/findings/observed.ts"
+import { readCommands } from "../../../flow/state/flowCommands.ts"
 import { listCuts } from "../../../flow/state/cuts.ts"
 import { readHistory } from "../../../flow/state/topicHistory.ts"
 import { confirmDeleted } from "../../../kafka/admin/findTopics.ts"
@@ -25,6 +27,8 @@ import type { Cluster } from "../../../kafka/wire/cluster.ts"
 import { ledgerTopicName } from "../../../txn/ledger/ledgerTopic.ts"
 import type { Translator } from "../../../offsets/translator.ts"
 import { reportHiddenTopic } from "../../../progress/lag/hiddenTopics.ts"
+import { makeFileFilter } from "../../../topics/naming.ts"
+import { listNamedTopics } from "../../../topics/storedTopics.ts"
 import { listTopics } from "../../../util/plural.ts"
 
 export interface LeftBehind {
@@ -80,6 +84,45 @@ const checkPastCut = ({ file, flow, stranded }: FailoverSnapshot): LeftBehind =>
     ? { findings: findStrandedRecords(file, flow, stranded.value), unchecked: [] }
     : { findings: [], unchecked: [reportUnchecked(file, flow, describeUnmirrored(flow), stranded.reason)] }
 
+/** The snapshot has only the topics that the file selects, but the state that `retire` deletes also has the cuts of the others. */
+const readUnselectedTails = Effect.fnUntraced(
+  function*({ clusters, config, flow }: FlowReader, records: ControlRecords) {
+    const isInFile = makeFileFilter(config, flow)
+    const { stateOf } = readCommands(records)
+    const unselected = listNamedTopics(config, flow, records)
+      .filter(({ source }) => !isInFile(source) && isPromoted({ state: stateOf(source) }))
+    if (unselected.length === 0) return []
+    const { source } = yield* requireKnown(clusters)
+    // Only a request for one topic shows that it is denied.
+    const listed = yield* Effect.forEach(
+      unselected,
+      (topic) =>
+        Effect.map(
+          findTopic(source, topic.source),
+          (found) => found === undefined ? [] : [{ ...topic, sourceId: found.id, partitions: found.partitions.length }]
+        )
+    )
+    return yield* readStrandedTails(source, listed.flat(), records)
+  }
+)
+
+const SELECT_AGAIN = {
+  text:
+    "The file no longer selects that topic. Restore it in topics and topics.exclude, and run retire again, which then prints how to copy those records"
+}
+
+const checkUnselected = (reader: FlowReader, { file, flow, records }: TopicSnapshot): Effect.Effect<LeftBehind> =>
+  Effect.match(readUnselectedTails(reader, records), {
+    onSuccess: (tails) => ({
+      findings: findStrandedRecords(file, flow, tails).map((finding) => ({ ...finding, remedies: [SELECT_AGAIN] })),
+      unchecked: []
+    }),
+    onFailure: ({ message }) => ({
+      findings: [],
+      unchecked: [reportUnchecked(file, flow, describeUnmirrored(flow), message)]
+    })
+  })
+
 /** No check covers a topic that the source hides. */
 const checkHidden = ({ flow, pending, promoted }: TopicSnapshot): LeftBehind => {
   const hidden = [...promoted, ...flow.isFailoverEnabled ? pending : []].filter(({ onSource }) => onSource === "hidden")
@@ -130,7 +173,12 @@ export interface CheckedReadiness {
 export const readLeftBehind = Effect.fnUntraced(function*(reader: FlowReader, readiness: CheckedReadiness) {
   const { opened, snapshot } = readiness
   if (opened === null) return NOTHING_LEFT
-  const checks = [checkPastCut(snapshot), checkHidden(snapshot), yield* checkStandby(reader, snapshot, opened)]
+  const checks = [
+    checkPastCut(snapshot),
+    yield* checkUnselected(reader, snapshot),
+    checkHidden(snapshot),
+    yield* checkStandby(reader, snapshot, opened)
+  ]
   // The readiness check tolerates failed reads, so the checks above replace what it says about stranded records.
   const others = omitIfFailoverDisabled(snapshot.flow, readiness.findings).filter(({ code }) =>
     !["stranded", "unread"].includes(CATALOG[code].kind)

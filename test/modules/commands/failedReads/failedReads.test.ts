@@ -36,6 +36,38 @@ describe("retire", () => {
       assert.strictEqual(world.west.read("orders"), "abcde")
     }))
 
+  itVirtual.each([{ topics: ["stock"] }, { "topics.exclude": ["orders"] }])(
+    "keeps the state for the stranded records of a topic that the file no longer selects: %j",
+    (selection) =>
+      Effect.gen(function*() {
+        const world = yield* makeStranded
+        yield* world.configure(selection)
+        const repair = fail(world.east, "Metadata", /^orders$/, "denied")
+        assert.deepInclude((yield* world.run("retire --yes", 1)).json.findingDetails[0], {
+          code: "not-checked",
+          outcome: "stops"
+        })
+        repair()
+        const { json } = yield* world.run("retire --yes", 1)
+        assert.include(json.findingDetails[0].remedies[0].text, "no longer selects that topic")
+        yield* world.configure({ topics: ["orders", "stock"], "topics.exclude": undefined })
+        yield* world.follow((yield* world.run("retire --yes", 1)).json.findingDetails[0])
+        assert.strictEqual(world.west.read("orders"), "abcde")
+      })
+  )
+
+  itVirtual(
+    "is not stopped by a moved topic that has left the file, if nothing is stranded there",
+    () =>
+      Effect.gen(function*() {
+        const world = yield* makeMirrored()
+        yield* world.run("promote")
+        yield* world.configure({ topics: ["stock"] })
+        yield* world.run("retire --yes")
+        assert.isFalse(hasState(world))
+      })
+  )
+
   itVirtual("needs --force while the source is down", () =>
     Effect.gen(function*() {
       const world = yield* makeStranded

@@ -173,6 +173,26 @@ itVirtual(
     })
 )
 
+itVirtual.each(["export const transform = (", "export const transfrom = () => null"])(
+  "a reload is rejected if an edited module cannot be used, and the earlier code keeps running: %s",
+  (code) =>
+    Effect.gen(function*() {
+      const module = yield* writeModule(`export const transform = () => ({ value: "old" })`)
+      const world = yield* makeProcessWorld(module)
+      const { flow, hangUp } = yield* world.start()
+      writeFileSync(module["transforms.own.path"], code)
+      yield* hangUp
+      yield* world.until("the rejection", () => flow().summary.causes[0]?.code === "reload-rejected")
+      world.append("sales", 0, "a")
+      yield* world.until("the record", () => world.read("east.sales").join() === "old")
+      writeFileSync(module["transforms.own.path"], `export const transform = () => ({ value: "new" })`)
+      yield* hangUp
+      yield* world.until("the restart", () => world.lines.some((line) => line.endsWith("restarted flow")))
+      world.append("sales", 0, "b")
+      yield* world.until("the second record", () => world.read("east.sales").join() === "new,old")
+    })
+)
+
 describe("while a transform's service is down, the first remedy keeps the record", () => {
   itVirtual.each([
     { retries: undefined, remedy: /^Option 1: Restore the service .* retries the record/ },
