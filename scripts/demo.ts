@@ -8,20 +8,13 @@
  *
  * The demo listens only on loopback and writes only to .work. It cleans up when it ends, including after Ctrl-C.
  */
-import { scriptOptions } from "../test/kit/scriptOptions.ts"
+import { choose, scriptOptions } from "../test/kit/scriptOptions.ts"
 import { makeDemoContext } from "./demo/context.ts"
 import { keepRunning } from "./demo/keep.ts"
 import { runDemo } from "./demo/run.ts"
 import { BINDINGS, KAFKAS } from "./demo/variant.ts"
 
 const RECORDS = 100_000
-
-const choose = <const Choice extends string>(option: string, given: string, choices: ReadonlyArray<Choice>): Choice => {
-  const choice = choices.find((one) => one === given)
-  if (choice !== undefined) return choice
-  console.error(`--${option} ${JSON.stringify(given)} is not known; use one of: ${choices.join(", ")}`)
-  process.exit(2)
-}
 
 const options = scriptOptions({
   binding: { type: "string", default: "ledger" },

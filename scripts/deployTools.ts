@@ -14,7 +14,7 @@ const HELM = "helm.sh/helm/v3/cmd/helm@v3.22.1"
 const CONTROL_PLANE = ["kubernetes-server=1.34.3", "kubernetes-client=1.34.3", "etcd=3.4.16", "kubernetes-helm=4.2.0"]
 const KUBERNETES_VALIDATE = "kubernetes-validate==1.37.0"
 
-const quiet = (
+export const quiet = (
   command: string,
   args: ReadonlyArray<string>,
   options: { readonly cwd?: string; readonly env?: NodeJS.ProcessEnv; readonly timeout?: number } = {}

@@ -1,35 +1,25 @@
-/** `npm run fuzz`: gives the readers of the masks damaged records in each format, until the time is up or one of them is at fault. */
-import { parseArgs } from "node:util"
+/**
+ * `npm run fuzz`: gives the readers of the masks damaged records in each format, for `--seconds` each or until one of them is at fault.
+ * Each seed, from `--seed` on, draws a schema, a mask and its inputs. `--format` selects a format, and can be repeated.
+ */
+import { choose, parseWholeNumber, scriptOptions } from "../test/kit/scriptOptions.ts"
 import { type FormatName, FORMATS } from "../test/modules/mirror/transforms/fields/formats.ts"
 import { fuzzReader } from "../test/modules/mirror/transforms/fields/fuzz.ts"
 
 const NAMES = Object.keys(FORMATS) as Array<FormatName>
-const USAGE = `Usage: npm run fuzz -- [--seconds N] [--seed N] [--format NAME]...
-
-  --seconds  how long each format runs (default: 60)
-  --seed     the first seed (default: 1). Each seed draws a schema, a mask and its inputs
-  --format   ${NAMES.join(", ")} (default: all)`
 
 const INPUTS_PER_SEED = 500
 /** Far more than reading takes, so that only a reader whose time is not linear in its input needs it. */
 const MAX_CPU_SECONDS_PER_SEED = 10
 
-const { values } = parseArgs({
-  options: {
-    seconds: { type: "string", default: "60" },
-    seed: { type: "string", default: "1" },
-    format: { type: "string", multiple: true, default: NAMES },
-    help: { type: "boolean", default: false }
-  }
-})
-const [seconds, firstSeed] = [Number(values.seconds), Number(values.seed)]
-const formats = NAMES.filter((name) => values.format.includes(name))
-const isValid = seconds > 0 && Number.isSafeInteger(firstSeed) && firstSeed >= 0 &&
-  formats.length === values.format.length
-if (values.help || !isValid) {
-  console.log(USAGE)
-  process.exit(values.help ? 0 : 2)
-}
+const options = scriptOptions({
+  seconds: { type: "string", default: "60" },
+  seed: { type: "string", default: "1" },
+  format: { type: "string", multiple: true, default: NAMES }
+}, process.argv.slice(2))
+const seconds = parseWholeNumber("seconds", options.seconds, 1)
+const firstSeed = parseWholeNumber("seed", options.seed, 0)
+const formats = options.format.map((name) => choose("format", name, NAMES))
 
 for (const format of formats) {
   const endMs = performance.now() + seconds * 1_000
@@ -44,9 +34,6 @@ for (const format of formats) {
     total.masked += masked
     total.failed += failed
   }
-  console.log(
-    `${format}: no fault in seeds ${firstSeed} to ${
-      seed - 1
-    }; ${total.masked} inputs were masked, and ${total.failed} rejected`
-  )
+  const seeds = `${firstSeed} to ${seed - 1}`
+  console.log(`${format}: no fault in seeds ${seeds}; ${total.masked} inputs were masked, and ${total.failed} rejected`)
 }

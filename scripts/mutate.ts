@@ -4,6 +4,7 @@ import { existsSync, globSync, mkdirSync, readFileSync, renameSync, rmSync, stat
 import { availableParallelism } from "node:os"
 import { dirname, join, relative, resolve } from "node:path"
 import { parseArgs } from "node:util"
+import { parseWholeNumber, refuse } from "../test/kit/scriptOptions.ts"
 import { makeImportGraph } from "./mutate/imports.ts"
 import { copyProject, fingerprintProject } from "./mutate/projectCopy.ts"
 import { describeMutant, drawSample, identifyMutants, type Mutant, plantMutants } from "./mutate/sample.ts"
@@ -25,16 +26,6 @@ interface Report {
   readonly progress: Progress
 }
 
-const refuse = (message: string): never => {
-  console.error(`${message}\nUsage: ${USAGE}`)
-  process.exit(2)
-}
-
-const parseNumber = (name: string, text: string, min: number): number =>
-  /^\d+$/.test(text) && Number(text) >= min
-    ? Number(text)
-    : refuse(`--${name} must be a whole number of at least ${min}.`)
-
 const parseOptions = () => {
   try {
     const { positionals, values } = parseArgs({
@@ -48,15 +39,15 @@ const parseOptions = () => {
       }
     })
     return {
-      seed: parseNumber("seed", values.seed, 0),
-      count: parseNumber("count", values.count, 1),
-      workers: parseNumber("workers", values.workers, 1),
+      seed: parseWholeNumber("seed", values.seed, 0),
+      count: parseWholeNumber("count", values.count, 1),
+      workers: parseWholeNumber("workers", values.workers, 1),
       isRerun: values.survivors,
       sources: listFiles("src", positionals.length > 0 ? positionals : DEFAULT_PATHS),
       tests: listFiles("test", values.tests)
     }
   } catch (error) {
-    return refuse((error as Error).message)
+    return refuse(`${(error as Error).message}\nUsage: ${USAGE}`)
   }
 }
 

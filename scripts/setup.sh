@@ -52,6 +52,7 @@ packages() {
     grep -m 3 'npm error' "$log" >&2 || true
     fail "npm ci failed (see $log): check the network or the registry in npm's settings and run npm run setup again."
   }
+  [ ! -d "$tools/addon" ] || addon_restore || true
   printf '%s\n' "$wanted" >"$tools/packages"
   say packages "installed by npm ci"
 }

@@ -11,7 +11,7 @@ import { parse, stringify } from "yaml"
 import { renderRuleTests } from "../test/deploy/outages/ruleTests.ts"
 import { renderScalingTests } from "../test/deploy/scalingTests.ts"
 import { CHART, KUBERNETES, MANIFESTS, renderChart, renderManifests, writeChartRules } from "./deployManifests.ts"
-import { compose, controlPlane, helm, kubernetesValidate, promtool, systemdAnalyze } from "./deployTools.ts"
+import { compose, controlPlane, helm, kubernetesValidate, promtool, quiet, systemdAnalyze } from "./deployTools.ts"
 import { close, type Count, minutes, reportNotRun, root, run, tests, toCount } from "./stages.ts"
 
 const counts: Array<Count> = []
@@ -114,8 +114,7 @@ const cluster = (): void => {
   if (prepareControlPlane()) runTests("the chart on an API server", "chart.release.test.ts")
 }
 
-const docker = (...args: ReadonlyArray<string>): boolean =>
-  spawnSync("docker", args, { stdio: "ignore", timeout: minutes(3), killSignal: "SIGKILL" }).status === 0
+const docker = (...args: ReadonlyArray<string>): boolean => quiet("docker", args, { timeout: minutes(3) })
 
 /** The Dockerfile's base image or the one in NODE_IMAGE, and a stand-in if that cannot be pulled. */
 const findBaseImage = (): string | null => {

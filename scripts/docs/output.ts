@@ -6,6 +6,7 @@ import { Effect } from "effect"
 import { writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { projectRoot } from "../../test/kit/paths.ts"
+import { refuse } from "../../test/kit/scriptOptions.ts"
 import { replaceOutputs } from "./runbooks/page.ts"
 import { readPage, type Walkthrough } from "./runbooks/reader.ts"
 import { WALKTHROUGHS } from "./runbooks/walkthroughs.ts"
@@ -27,8 +28,5 @@ const refresh = async ({ page, run, setUpPage }: Walkthrough): Promise<void> => 
 const names = process.argv.slice(2)
 const known = Object.keys(WALKTHROUGHS)
 const unknown = names.filter((name) => !known.includes(name))
-if (unknown.length > 0) {
-  console.error(`There is no runbook ${unknown.join(", ")}. Choose from ${known.join(", ")}.`)
-  process.exit(2)
-}
+if (unknown.length > 0) refuse(`There is no runbook ${unknown.join(", ")}. Choose from ${known.join(", ")}.`)
 await Promise.all((names.length === 0 ? known : names).map((name) => refresh(WALKTHROUGHS[name]!)))

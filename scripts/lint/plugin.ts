@@ -5,8 +5,7 @@
  * - onceover/siblings: no two folders of src with the same parent import each other (siblingRule.ts).
  * - onceover/session: commands reach a flow through its session, and do not assemble its internals (sessionRule.ts).
  * - onceover/state: only src/flow/state imports a kind of control record (stateRule.ts).
- * - onceover/edges: only edge files use the real clock, randomness, the console and the environment, so that the rest
- *   runs unchanged in the simulation's virtual time.
+ * - onceover/clock: no `new Date()`. The linter's own rules ban the other ways to read the real clock.
  */
 import { dirname, relative, resolve, sep } from "node:path"
 import { findSessionBypass } from "./sessionRule.ts"
@@ -97,71 +96,18 @@ const siblings = makeImportRule((from, to) =>
     : []
 )
 
-// Maps: a plain object would know `toString` and `valueOf`, too, and functions may be named so.
-const bannedMembers: ReadonlyMap<string, string> = new Map([
-  ["Date.now", "take the time from Clock"],
-  ["Math.random", "take chance from Random"],
-  ["performance.now", "take the time from Clock"],
-  ["process.env", "take it as an argument; src/cli reads the environment"]
-])
-
-const CONSOLE = "log with Effect.log"
-const bannedNames: ReadonlyMap<string, string> = new Map([
-  ["setTimeout", "wait with Effect.sleep"],
-  ["setInterval", "repeat with a Schedule"],
-  ["console", CONSOLE]
-])
-
-/**
- * Files at an edge: the socket, host lookups, logins (another machine checks a token's times, and the AWS and Kerberos libraries are
- * configured through the environment), the HTTP proxy of `fetch` (configured likewise), and users' code.
- */
-const edgeFiles = new Set([
-  "src/kafka/wire/client/connection.ts",
-  "src/kafka/wire/network/hostLookup.ts",
-  "src/kafka/wire/security/oauth.ts",
-  "src/kafka/wire/security/jwtAssertion.ts",
-  "src/kafka/wire/security/kerberos.ts",
-  "src/kafka/wire/security/mskIam.ts",
-  "src/kafka/group/membership/librdkafkaSettings.ts",
-  "src/mirror/transforms/calls.ts",
-  "src/util/httpProxy.ts"
-])
-
-const isEdge = (file: string): boolean => {
-  const path = pathOf(file)
-  return !path.startsWith("src/") || path.startsWith("src/cli/") || edgeFiles.has(path)
-}
-
 const named = (node: unknown): string | undefined => {
   const { name, type } = node as { readonly type: string; readonly name?: string }
   return type === "Identifier" ? name : undefined
 }
 
-const edges = {
-  create: (context: Context) => {
-    if (isEdge(context.filename)) return {}
-    const report = (node: Node, what: string, instead: string) =>
-      context.report({ node, message: `${what} is for the edges only: ${instead}.` })
-    return {
-      MemberExpression: (node: Node) => {
-        const object = named(node["object"])
-        const what = `${object}.${named(node["property"])}`
-        const member = bannedMembers.get(what)
-        if (member !== undefined) return report(node, what, member)
-        if (object === "console") report(node, "console", CONSOLE)
-      },
-      CallExpression: (node: Node) => {
-        const name = named(node["callee"])
-        const instead = name === undefined ? undefined : bannedNames.get(name)
-        if (instead !== undefined) report(node, name as string, instead)
-      },
-      NewExpression: (node: Node) => {
-        const now = named(node["callee"]) === "Date" && (node["arguments"] as ReadonlyArray<unknown>).length === 0
-        if (now) report(node, "new Date()", "take the time from Clock")
-      }
+const clock = {
+  create: (context: Context) => ({
+    NewExpression: (node: Node) => {
+      const isNow = named(node["callee"]) === "Date" && (node["arguments"] as ReadonlyArray<unknown>).length === 0
+      if (isNow) context.report({ node, message: "new Date() is for the edges only: take the time from Clock." })
     }
-  }
+  })
 }
 
 /** The values that a statement takes from a module. Null stands for all of them. */
@@ -193,4 +139,4 @@ const state = makeImportRule((from, to, node) =>
     : []
 )
 
-export default { meta: { name: "onceover" }, rules: { layers, siblings, session, state, edges } }
+export default { meta: { name: "onceover" }, rules: { layers, siblings, session, state, clock } }

@@ -21,3 +21,34 @@ export const scriptOptions = <const T extends Options>(options: T, args: Readonl
     process.exit(isAsked ? 0 : 2)
   }
 }
+
+/** Ends the process for a wrong option. */
+export const refuse = (message: string): never => {
+  console.error(message)
+  return process.exit(2)
+}
+
+export const parseWholeNumber = (option: string, given: string, min: number): number =>
+  /^\d+$/.test(given) && Number(given) >= min
+    ? Number(given)
+    : refuse(`--${option} must be a whole number of at least ${min}, not "${given}"`)
+
+export const choose = <const Choice extends string>(
+  option: string,
+  given: string,
+  choices: ReadonlyArray<Choice>
+): Choice =>
+  choices.find((one) => one === given) ??
+    refuse(`--${option} ${JSON.stringify(given)} is not known; use one of: ${choices.join(", ")}`)
+
+/** The items that a list with commas names, or all of them if the option was not given. */
+export const chooseByName = <Item extends { readonly name: string }>(
+  option: string,
+  given: string | undefined,
+  items: ReadonlyArray<Item>
+): ReadonlyArray<Item> => {
+  const names = items.map(({ name }) => name)
+  return given?.split(",").filter((name) => name !== "").map((name) =>
+    items[names.indexOf(choose(option, name, names))]!
+  ) ?? items
+}

@@ -180,6 +180,7 @@ describe("time, chance, console and environment are for the edges", () => {
       ["new Date()", "export const t = () => new Date()"],
       ["Math.random", "export const t = () => Math.random()"],
       ["setTimeout", "export const t = () => setTimeout(() => 0, 1)"],
+      ["A timer", `export { setTimeout } from "node:timers/promises"`],
       ["console", "export const t = () => console.log(1)"],
       ["process.env", "export const t = () => process.env"]
     ] as const
