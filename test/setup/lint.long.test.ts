@@ -27,7 +27,7 @@ const lint = (
     mkdirSync(folder, { recursive: true })
     writeFileSync(join(folder, "probe.ts"), text)
     const oxlint = join(projectRoot, "node_modules/.bin/oxlint")
-    const { stdout } = spawnSync(process.execPath, [oxlint, "--format=unix", folder], {
+    const { stdout } = spawnSync(process.execPath, [oxlint, "--format=agent", folder], {
       cwd: root,
       encoding: "utf8"
     })

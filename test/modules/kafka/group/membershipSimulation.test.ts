@@ -83,6 +83,10 @@ const simulate = (steps: ReadonlyArray<Step>, seed: number) =>
             subscribed.set(one.member, one.topics)
             return
           }
+          case "expel":
+          case "finish":
+          case "leave":
+            break
         }
         const member = members[one.member]
         if (member === null || member === undefined) return
