@@ -1,6 +1,7 @@
 /** A key has one image in a copy, whatever happens to the file. */
-import { assert, describe } from "@effect/vitest"
+import { assert, describe, it } from "@effect/vitest"
 import { Effect, Exit, Scope } from "effect"
+import { checkService } from "../../../../src/commands/check/check.ts"
 import { controlTopicName } from "../../../../src/flow/control/controlLog.ts"
 import { planKeyFingerprints } from "../../../../src/flow/state/keyFingerprints.ts"
 import type { Plain } from "../../../kit/configFile.ts"
@@ -16,6 +17,7 @@ import {
   OTHER_SECRET,
   SECRET
 } from "../../sync/keys/maskedWorld.ts"
+import { framed, makeWorld, schema } from "../../sync/schemas/world.ts"
 
 const RUN = "run --until-caught-up"
 const ROTATED = hashKeys({ "hash.secret": OTHER_SECRET })
@@ -386,3 +388,23 @@ describe("two processes with different masks", () => {
       })
   )
 })
+
+it.live("a copy with translated schema ids in its keys adopts only its own secret", () =>
+  Effect.gen(function*() {
+    const flow = { ...hashKeys({ keep: "text" }), "group.protocol": "consumer", partitioning: "key" }
+    const world = yield* makeWorld(flow, { kip848: true })
+    world.from.add("users-key", schema("Key"))
+    world.from.add("users-value", schema("User"))
+    world.east.createTopic("users")
+    const write = () => world.write("users", [{ key: framed(1, "\x06ada"), value: framed(2, "\x04NZ") }])
+    write()
+    yield* world.runAs({}, { untilCaughtUp: true })
+    assert.notStrictEqual(world.records(COPY)[0]!.key!.readInt32BE(1), 1)
+    const [key] = planKeyFingerprints({ source: "users", target: COPY }, [])
+    world.west.append(controlTopicName("flow"), 0, [{ key, value: null }])
+    const rotated = yield* world.config({ "transforms.mask.hash.secret": OTHER_SECRET })
+    assert.include(JSON.stringify(yield* checkService(rotated)), "have other keys than this file gives them")
+    write()
+    yield* world.runAs({}, { untilCaughtUp: true })
+    assert.lengthOf(world.records(COPY), 2)
+  }))
