@@ -21,11 +21,14 @@ const usage = (of: CommandName | null, what: string): UsageError =>
 const names = Object.keys(COMMANDS) as ReadonlyArray<CommandName>
 const isCommand = (word: string): word is CommandName => Object.hasOwn(COMMANDS, word)
 
-/** parseArgs has no optional values. */
+/** A number with or without a unit, such as 90 or 30m. */
+const NUMERIC_VALUE = /^\d+(\.\d+)?[a-z\d]*$/i
+
+/** parseArgs has no optional values, so `--wait` becomes `--wait=1h` unless a value follows it. */
 const fillImpliedValues = (args: ReadonlyArray<string>, known: ReadonlyMap<string, OptionInfo>): Array<string> =>
   args.map((arg, n) => {
     const implied = arg.startsWith("--") ? known.get(arg.slice(2))?.implied : undefined
-    return implied === undefined || /^\d+(\.\d+)?[a-z\d]*$/i.test(args[n + 1] ?? "") ? arg : `${arg}=${implied}`
+    return implied === undefined || NUMERIC_VALUE.test(args[n + 1] ?? "") ? arg : `${arg}=${implied}`
   })
 
 const parseCommand = (command: CommandName, args: ReadonlyArray<string>): CommandLine => {

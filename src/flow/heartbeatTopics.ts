@@ -1,4 +1,7 @@
-/** Recognizes heartbeat topics by their names. An application may use such a name too, which only the topic's records show. */
+/**
+ * Recognizes MirrorMaker 2's heartbeat topics, such as `heartbeats` and `east.heartbeats`, which many guards and checks leave out.
+ * It goes by their names. An application may use such a name too, which only the topic's records show.
+ */
 import type { ResolvedFlow } from "../config/types.ts"
 
 /** MirrorMaker 2's heartbeat topic, which it writes on both clusters of a flow. */
@@ -12,8 +15,8 @@ export const isHeartbeats = (topic: string, separator: string): boolean =>
   topic === HEARTBEATS || topic.endsWith(`${separator}${HEARTBEATS}`)
 
 /**
- * The topics that this process knows to be an application's despite their names (topics/applicationTopics.ts). They are kept by the flow's
- * heartbeat settings, which both directions and every variant of a flow lead to, so that all its names and checks agree.
+ * The topics that this process knows to be an application's despite their names (topics/applicationTopics.ts). The key is the flow's
+ * `offsets` object. Modified copies of the flow share it, and the reverse flow uses it too, so they all agree on these topics.
  */
 const applicationTopics = new WeakMap<ResolvedFlow["offsets"], Set<string>>()
 

@@ -2,8 +2,8 @@
  * max.bytes.per.second for the lanes of one flow. Times are monotonic.
  *
  * Each write counts against the limit, and a lane waits before it begins its next transaction, so no transaction is
- * open during a wait. Unused credit and the open transactions together stay below 3 seconds' worth of bytes, which is a
- * tenth of 30 seconds.
+ * open during a wait. Unused credit and the open transactions together stay below 3 seconds' worth of bytes, so the
+ * limit holds within 10% over any 30 seconds.
  */
 
 /**

@@ -29,7 +29,7 @@ export interface MappedPartition extends MirroredPartition {
 }
 
 export interface TargetBounds {
-  /** A topic that a transform has named since the Metadata request is still being created. */
+  /** The topics in the Metadata request. One that a transform has named since then counts as not created yet. */
   readonly requested: ReadonlySet<string>
   /** The requested topics that exist. */
   readonly topics: ReadonlyMap<string, TopicMetadata>
@@ -58,6 +58,7 @@ export interface MapSnapshot {
   /** The source's log start offsets. Null if the source is down. */
   readonly sourceStarts: PartitionOffsets | null
   readonly target: TargetBounds
+  /** The target's end offsets from which `rule` computes the floor. */
   readonly floors: Floors
   /** Up to which source offsets the flow has run without the map, or at-least-once in share mode ("unordered"). */
   readonly periodsOf: (at: MirroredPartition) => PeriodEnds
@@ -74,7 +75,7 @@ export interface TranslationSnapshot extends MapSnapshot {
   readonly unorderedCopies: PartitionOffsets
   /** The target partitions that end before their mapped offsets, so were recreated or truncated. */
   readonly truncated: ReadonlySet<string>
-  /** By target topic: the oldest cut that groups must not pass unchecked. */
+  /** By target topic: the oldest cut after which it may have records of its own, which a group must not skip (searches.ts). */
   readonly openCuts: ReadonlyMap<string, Cut>
   /** The source topics that have a cut. */
   readonly cutTopics: ReadonlySet<string>

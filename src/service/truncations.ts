@@ -22,7 +22,7 @@ export const openTruncationWatch = Effect.gen(function*() {
   const { config, flow, state } = yield* Flow
   const { mapReader, unchecked } = yield* OffsetMapping
   if (offsetModeOf(flow).resumesFromTarget) {
-    // The identity map ends where a lane has found the logs to diverge, so group sync cannot pass that offset.
+    // Each offset maps to itself only up to where a lane has found the logs to diverge, so group sync needs no further check.
     unchecked?.checkWith(() => true)
     return null
   }
@@ -32,16 +32,18 @@ export const openTruncationWatch = Effect.gen(function*() {
   const { ledger } = yield* Ledger
   const mode = flow.groupProtocol.value
 
-  /** A share group's start offset trails its progress, but its lag does not. */
+  /** By partition name: how far the flow's group has processed. */
   const readGroupEnds = Effect.fnUntraced(function*(partitions: ReadonlyArray<MirroredPartition>) {
     const logs = toRequestedLogs(partitions)
     // The end offsets are read first, so that records which arrive meanwhile do not count as processed.
     const ends = mode === "share" ? (yield* listReachableHighWatermarks(clusters.source, logs)).found : null
     const progress = yield* readGroupProgress(mode, clusters.source, flow.groupId, logs)
-    return new Map([...progress].map(([name, { lag, position }]) => [
-      name,
-      Math.max(position, (ends?.get(name) ?? 0) - (lag ?? Infinity), endOf(state.acknowledgedIn(name)))
-    ]))
+    return new Map([...progress].map(([name, { lag, position }]) => {
+      // A share group's position, its start offset, trails its progress. Its lag does not.
+      const endByLag = (ends?.get(name) ?? 0) - (lag ?? Infinity)
+      const acknowledgedEnd = endOf(state.acknowledgedIn(name))
+      return [name, Math.max(position, endByLag, acknowledgedEnd)]
+    }))
   })
 
   const readProcessed = Effect.fnUntraced(function*(partitions: ReadonlyArray<MirroredPartition>) {

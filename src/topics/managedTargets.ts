@@ -31,33 +31,38 @@ export const findManagedTargets = Effect.fnUntraced(function*(
   { clusters, config, flow, naming, controlLog }: Omit<ConnectedFlow, "chain">,
   all: ReadonlyArray<MirroredTopic>
 ): Effect.fn.Return<ManagedTargets, WireError> {
-  const mirrored = all.filter((topic) => suitsUse("management", topic))
-  const others = new Set(all.filter((topic) => !suitsUse("management", topic)).map(({ target }) => target))
-  const direct = mirrored.filter((topic) => !isRerouted(topic))
+  const isOwned = (topic: MirroredTopic): boolean => suitsUse("management", topic)
+  const owned = all.filter(isOwned)
+  const unownedNames = new Set(all.filter((topic) => !isOwned(topic)).map(({ target }) => target))
+  const direct = owned.filter((topic) => !isRerouted(topic))
+
+  // The two kinds that are managed only if the flow created them.
   const isTwoWay = yield* findTwoWayTopics(config, flow, clusters, direct)
   const twoWay = direct.filter(({ source }) => isTwoWay(source))
-  const routes = [...mirrored.filter(isRerouted), ...listOtherRoutes(mirrored)]
-  const ifCreated = [...twoWay, ...routes].map((topic) => topic.target)
-  const records = ifCreated.length === 0 ? controlLog.cached() : yield* controlLog.read
-  const onTarget = yield* findTopics(clusters.target, ifCreated)
+  const routes = [...owned.filter(isRerouted), ...listOtherRoutes(owned)]
+  const namesToCheck = [...twoWay, ...routes].map((topic) => topic.target)
+  const records = namesToCheck.length === 0 ? controlLog.cached() : yield* controlLog.read
+  const onTarget = yield* findTopics(clusters.target, namesToCheck)
   const may = makePermission(records)
   const isManagedAsCreated = (route: MirroredTopic): boolean =>
     may("management", { ...route, needsCreation: true }, onTarget.get(route.target)?.id)
-  const foreign = new Set(twoWay.filter((topic) => onTarget.has(topic.target) && !isManagedAsCreated(topic)))
-  const topics = direct.filter((topic) => !foreign.has(topic))
-  const managed = new Set(topics.map((topic) => topic.target))
-  const unmanaged = [...foreign, ...all.filter(({ use }) => use === "two-way")]
+
+  const foreignTwoWay = new Set(twoWay.filter((topic) => onTarget.has(topic.target) && !isManagedAsCreated(topic)))
+  const topics = direct.filter((topic) => !foreignTwoWay.has(topic))
+  const managedNames = new Set(topics.map((topic) => topic.target))
+  const unmanaged = [...foreignTwoWay, ...all.filter(({ use }) => use === "two-way")]
   return {
     topics,
     routed: routes.filter((route) =>
-      onTarget.has(route.target) && (managed.has(route.target) || isManagedAsCreated(route))
+      onTarget.has(route.target) && (managedNames.has(route.target) || isManagedAsCreated(route))
     ),
     naming: {
       verdict: (topic) => {
         const verdict = naming.verdict(topic)
         if (!verdict.mirrored) return verdict
         const isManaged = routeName(flow, verdict.target) === verdict.target && !isTwoWay(topic) &&
-          !others.has(verdict.target) && may("management", { source: topic, target: verdict.target }, LAST_REFRESH)
+          !unownedNames.has(verdict.target) &&
+          may("management", { source: topic, target: verdict.target }, LAST_REFRESH)
         return isManaged
           ? verdict
           : { mirrored: false, loop: false, reason: "the flow does not manage its target topic" }

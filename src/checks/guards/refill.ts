@@ -61,10 +61,10 @@ const inspectCopies = Effect.fnUntraced(function*(
     const copy = copies.get(topic.target) as TopicMetadata
     return Effect.map(readContents(target, copy), (contents) => inspected.set(topic, { topic, copy, contents }))
   }
-  const listOpen = () => topics.filter((topic) => typeof inspected.get(topic)?.contents !== "string")
-  for (let attempt = 0; attempt < ATTEMPTS && listOpen().length > 0; attempt++) {
+  const listUnknown = () => topics.filter((topic) => typeof inspected.get(topic)?.contents !== "string")
+  for (let attempt = 0; attempt < ATTEMPTS && listUnknown().length > 0; attempt++) {
     if (attempt > 0) yield* Effect.sleep(RETRY_MS)
-    yield* Effect.forEach(listOpen(), inspect, { concurrency: CONCURRENCY, discard: true })
+    yield* Effect.forEach(listUnknown(), inspect, { concurrency: CONCURRENCY, discard: true })
   }
   return [...inspected.values()]
 })
@@ -77,20 +77,26 @@ const isMerged = (others: OtherFlows, { sourceId }: MirroredTopic, copy: TopicMe
 
 type RefillDecision = "refill" | "leave" | { readonly unknown: string }
 
+/** For a copy that is not both empty and the flow's own. It is refilled only if other flows merge their topics into it. */
 const decideByWriters = (others: OtherFlows, { contents, copy, topic }: InspectedCopy): RefillDecision => {
   if (isMerged(others, topic, copy)) return "refill"
   const unavailable = findUnavailable(others)
   if (unavailable !== undefined) return { unknown: unavailable.reason }
-  return typeof contents === "string" || topic.use !== undefined ? "leave" : contents
+  const isOwned = topic.use === undefined
+  if (isOwned && typeof contents !== "string") return { unknown: contents.unknown }
+  return "leave"
 }
 
 /** The other flows are read after the contents, because each stores the topic's id before it writes there. */
 const decideRefills = Effect.fnUntraced(function*({ clusters, flow }: Facts, inspected: ReadonlyArray<InspectedCopy>) {
-  const isUnused = ({ contents, topic }: InspectedCopy): boolean => contents === "no records" && topic.use === undefined
-  const others = inspected.every(isUnused) ? null : yield* readOtherFlows(clusters.target, { except: [flow.name] })
+  const isEmptyAndOwned = ({ contents, topic }: InspectedCopy): boolean =>
+    contents === "no records" && topic.use === undefined
+  const others = inspected.every(isEmptyAndOwned)
+    ? null
+    : yield* readOtherFlows(clusters.target, { except: [flow.name] })
   return inspected.map((one) => ({
     topic: one.topic,
-    decision: others === null || isUnused(one) ? "refill" : decideByWriters(others, one)
+    decision: others === null || isEmptyAndOwned(one) ? "refill" : decideByWriters(others, one)
   }))
 })
 
@@ -104,8 +110,8 @@ export interface Refills {
 const NO_REFILLS: Refills = { ordered: [], waiting: [] }
 
 /**
- * `records` show that these topics were recreated. Only a copy that the flow owns is refilled, and none that has records already,
- * because they would be duplicated. The exception is a topic into which flows merge their topics: each of them refills its own part.
+ * The control records, `records`, show that these topics' copies were recreated. A copy is refilled only if the flow owns it and it
+ * is empty, because its records would be duplicated. The exception is a topic that several flows merge into: each refills its own part.
  */
 export const orderRefills = Effect.fnUntraced(function*(
   facts: Facts,

@@ -1,4 +1,7 @@
-/** The stages that move groups to the target. */
+/**
+ * The stages of `promote` that move consumer groups to the target. In the order of promote.ts: `awaitMirror` waits for the records that
+ * the groups have read, `moveGroups` commits their translated offsets on the target, and `storeMoves` records that in the control topic.
+ */
 import { Effect } from "effect"
 import { hasActiveMembers } from "../../kafka/group/groupType.ts"
 import type { ControlRecord } from "../../flow/control/recordKind.ts"
@@ -24,8 +27,8 @@ import { planGroupMove } from "../../flow/state/flowCommands.ts"
 const POLL_MS = 250
 
 /**
- * Waits until the mirror has passed the offsets of the groups that `--group` names, and can translate them. The snapshot reports
- * it if not.
+ * Waits until the mirror has passed the offsets of the groups that `--group` names, and can translate them. If the mirror stalls, this
+ * stops waiting without an error, and a later stage reports those offsets.
  */
 export const awaitMirror: Stage = Effect.fnUntraced(function*(promotion, { topics: { inventory, scope } }) {
   const { deadlineMs, flow, onStep, onWait, session, request } = promotion
@@ -34,6 +37,7 @@ export const awaitMirror: Stage = Effect.fnUntraced(function*(promotion, { topic
   const { source } = yield* session.clusters
   const topics = new Set(toNames(inventory.topics.filter(({ state }) => state === "mirroring")))
   let progress = { positions: "", sinceMs: yield* nowMs }
+  // Returns the stage's result, or null to keep waiting.
   const check = Effect.gen(function*() {
     const { offsets } = yield* session.reader.passGroups({ topics, groups: scope.groups, commit: false })
     const waiting = offsets.filter(({ isMirrored, reason }) => !isMirrored || (reason === IN_FLIGHT && !request.dryRun))
@@ -60,6 +64,7 @@ export const moveGroups: Stage<"snapshot"> = Effect.fnUntraced(function*(promoti
   if (!movesAnything(snapshot)) return {}
   onStep("moving the groups")
   const commit = commitMovingGroups(session, snapshot)
+  // Commits once, and again if an open transaction has spoiled a translation.
   const groups = yield* retranslate(promotion, snapshot, yield* commit, commit)
   return { groupsMoved: true, snapshot: { ...snapshot, groups: toKnown(groups) } }
 })

@@ -1,12 +1,15 @@
-/** The copies of the mirror that a flow has taken over from. Each kind's comment begins with the parts of its key. */
+/**
+ * The control records in which a take-over describes the copies that MirrorMaker 2 has written before the flow. The brackets in a
+ * comment list the parts of the record's key.
+ */
 import { Schema } from "effect"
 import { json, Text, TwoParts } from "../control/fields.ts"
 import { type ControlRecord, type ControlRecords, defineKind, type ValueOf, withTopic } from "../control/recordKind.ts"
 import type { TopicPartition } from "../../kafka/wire/partitionName.ts"
 
 /**
- * [source topic, partition]: the runs of another mirror's copies, which end at `sourceEnd` and `targetEnd`. A take-over leaves them
- * for the flow, which deletes the record once it has begun its map with them.
+ * [source topic, partition]: the runs of those copies, which end at `sourceEnd` and `targetEnd`. The flow has no offset map yet, so
+ * the runs wait here. The flow deletes the record once it has begun its map with them.
  */
 export const EarlierRunsRecord = defineKind(
   "earlier-runs",
@@ -27,7 +30,7 @@ export const EarlierRunsRecord = defineKind(
   withTopic("source topic", 0)
 )
 
-/** [target topic, partition]: the end of the copies of the mirror that the flow has taken over from. */
+/** [target topic, partition]: the offset after those copies. A group's offset up to there may be one that MirrorMaker has synced. */
 export const EarlierCopiesRecord = defineKind(
   "earlier-copies",
   TwoParts,
@@ -51,6 +54,6 @@ export const planEarlierRuns = (source: TopicPartition, runs: EarlierRuns): Cont
 export const planEarlierCopies = (target: TopicPartition, copies: EarlierCopies): ControlRecord =>
   EarlierCopiesRecord.make(toKey(target), copies)
 
-/** Call it once the offset map has the runs. */
+/** Returns a tombstone for each record with runs. Call it once the offset map has them. */
 export const planEndOfHandOver = (records: ControlRecords): ReadonlyArray<ControlRecord> =>
   EarlierRunsRecord.list(records).map(([key]) => EarlierRunsRecord.tombstone(key))

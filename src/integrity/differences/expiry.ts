@@ -1,9 +1,16 @@
 /**
- * Finds out how far the records at some offsets are older than a retention.
+ * Finds the offset up to which a partition's records have expired, that is, are older than a retention. If only one cluster has some
+ * records, that shows whether the other one was right to delete them (judge.ts). `readExpiry` is the entry point.
  *
- * A lookup by timestamp usually answers that. But the broker also answers with a transaction marker, and a backlog's copies lie
- * between markers that are much newer than they are. So if the answer falls among the offsets in question, this fetches the batches
- * there, in the middle and at the end. If those are all older, it reads the batches in between, as far as the query allows.
+ * A query is about the offsets below its `end`, and its answer is an `Expiry`. For example, with a retention of 7 days:
+ *
+ *     { end: 100, rest: "kept" }      the records below 100 are older, and no later one counts as expired
+ *     { end: 100, rest: "sampled" }   the records below 100 are older, and so is a sample of the later ones
+ *     { end: 0, rest: "ageless" }     a record has no timestamp, so the age is unknown
+ *
+ * A *lookup*, which is a ListOffsets request by timestamp, usually finds the first newer record. But it may find a transaction marker
+ * instead, and the copies of a backlog lie between markers that are much newer than they are. So if the offset that it finds is below
+ * `end`, `examineRest` fetches the batches there to see their own timestamps.
  */
 import { Clock, Effect } from "effect"
 import { listReachableOffsetsAtTime } from "../../kafka/admin/listOffsets.ts"
@@ -29,7 +36,7 @@ export interface ExpiryQuery {
 
 /** How far a broker's clock may be ahead of this process's. */
 const CLOCK_SKEW_MS = 60_000
-/** Records that are kept now may expire, but that only ends a finding, so it may be noticed late. */
+/** How long an answer with unexpired records is reused. Their expiry only ends a finding, so it may be noticed late. */
 const RECHECK_MS = 600_000
 /** An answer that no check has needed for this long is forgotten. */
 const UNUSED_MS = 600_000
@@ -40,6 +47,7 @@ const CONCURRENCY = 8
 /** The broker's answer if every record is older, or has no timestamp. */
 const NOT_FOUND = -1
 
+/** A record with an earlier timestamp has expired. */
 const toCutoffMs = (limit: AgeLimit, nowMs: number): number =>
   ("retentionMs" in limit ? nowMs - limit.retentionMs : limit.olderThanMs) + CLOCK_SKEW_MS
 
@@ -87,12 +95,15 @@ const isAgeless = ({ maxTimestamp }: Batches[number]): boolean => maxTimestamp <
 /** What the lookups have shown of a log. */
 interface Lookups {
   readonly start: number
-  /** The first offset with any timestamp, and the first with a newer one. Either may be a marker's, or `NOT_FOUND`. */
+  /** The first offset with any timestamp, and the first whose timestamp has not expired. Either may be a marker's, or `NOT_FOUND`. */
   readonly firstTimed: number
   readonly firstNewer: number
 }
 
-/** Examines the offsets from `first` on, which has a newer timestamp. Returns the verdict, and the batches that it covers. */
+/**
+ * Searches for an unexpired record from `first` on, the offset that the lookup has found. It fetches the batches there, then samples
+ * the middle and the end, and then scans the rest as far as `scanBytes` allows. `seen` has the batches to check for missing timestamps.
+ */
 const examineRest = Effect.fnUntraced(function*(
   cluster: Cluster,
   query: ExpiryQuery,
@@ -110,23 +121,24 @@ const examineRest = Effect.fnUntraced(function*(
   const samples = [...yield* fetchFrom(cluster, query, middle), ...yield* fetchLast(cluster, query, head.next)]
   if (samples.length === 0 || samples.some(isNewer)) return keepFrom(head.next, head.batches)
   const seen = [...head.batches, ...samples]
-  let [next, budget] = [head.next, query.scanBytes ?? 0]
-  while (next < query.end && budget > 0) {
+  let next = head.next
+  let bytesLeft = query.scanBytes ?? 0
+  while (next < query.end && bytesLeft > 0) {
     const read = yield* fetchBatches(cluster, query, next, SCAN_FETCH_BYTES)
     seen.push(...read.batches.filter(isAgeless).slice(0, 1))
     const newer = read.batches.find(isNewer)
     if (newer !== undefined) return keepFrom(Math.max(next, newer.baseOffset), seen)
     if (read.next <= next) break
     next = read.next
-    budget -= read.bytes
+    bytesLeft -= read.bytes
   }
   return next >= query.end ? keepFrom(query.end, seen) : { expiry: { end: next, rest: "sampled" }, seen }
 })
 
 /**
- * A lookup passes over records without timestamps, and finds nothing at all once it meets a recent segment of them. Where the lookups
- * leave room for either, this fetches the first or the last of the batches that they have passed over. To do so for every log would
- * download a batch for each partition of a healthy site, whenever a leader starts.
+ * Whether the lookups have skipped records of unknown age. A lookup skips records without timestamps, and finds nothing at all once
+ * it meets a recent segment of them. So this fetches the first batches if the first timestamp is past the log's start, and the last
+ * ones if no unexpired offset was found. Fetching them always would cost a batch per partition whenever a leader starts.
  */
 const hasPassedOverAgeless = Effect.fnUntraced(function*(
   cluster: Cluster,
@@ -148,6 +160,7 @@ const examine = Effect.fnUntraced(function*(
 ): Effect.fn.Return<Expiry, WireError> {
   const { firstNewer, firstTimed } = lookups
   if (firstTimed === NOT_FOUND) return { end: 0, rest: "ageless" }
+  // The offsets that the lookup has skipped as expired.
   const passed = { ...query, end: firstNewer === NOT_FOUND ? query.end : Math.min(firstNewer, query.end) }
   const { expiry, seen } = passed.end === query.end
     ? { expiry: { end: query.end, rest: "kept" } as const, seen: [] }
@@ -156,20 +169,23 @@ const examine = Effect.fnUntraced(function*(
   return { end: 0, rest: "ageless", ...expiry.rest === "kept" && { keptFrom: expiry.end } }
 })
 
-const readAlike = Effect.fnUntraced(function*(cluster: Cluster, queries: ReadonlyArray<ExpiryQuery>, cutoffMs: number) {
-  const newer = yield* lookUp(cluster, queries, cutoffMs)
-  const timed = yield* lookUp(cluster, queries, 0)
-  const starts = yield* lookUp(cluster, queries, EARLIEST)
-  const find = (query: ExpiryQuery): Effect.Effect<Expiry, WireError> => {
-    const name = partitionNameOf(query.at)
-    const [firstNewer, firstTimed, start] = [newer.get(name), timed.get(name), starts.get(name)]
-    return firstNewer === undefined || firstTimed === undefined || start === undefined
-      ? Effect.fail(new OperationFailed("no-leader", `${name} has no leader`))
-      : examine(cluster, query, { firstNewer, firstTimed, start }, cutoffMs)
+/** Answers queries that have the same cutoff, so that they share their lookups. */
+const readWithCutoff = Effect.fnUntraced(
+  function*(cluster: Cluster, queries: ReadonlyArray<ExpiryQuery>, cutoffMs: number) {
+    const newer = yield* lookUp(cluster, queries, cutoffMs)
+    const timed = yield* lookUp(cluster, queries, 0)
+    const starts = yield* lookUp(cluster, queries, EARLIEST)
+    const find = (query: ExpiryQuery): Effect.Effect<Expiry, WireError> => {
+      const name = partitionNameOf(query.at)
+      const [firstNewer, firstTimed, start] = [newer.get(name), timed.get(name), starts.get(name)]
+      return firstNewer === undefined || firstTimed === undefined || start === undefined
+        ? Effect.fail(new OperationFailed("no-leader", `${name} has no leader`))
+        : examine(cluster, query, { firstNewer, firstTimed, start }, cutoffMs)
+    }
+    const answer = (query: ExpiryQuery) => Effect.map(find(query), (expiry) => ({ expiry, query }))
+    return yield* Effect.forEach(queries, answer, { concurrency: CONCURRENCY })
   }
-  const answer = (query: ExpiryQuery) => Effect.map(find(query), (expiry) => ({ expiry, query }))
-  return yield* Effect.forEach(queries, answer, { concurrency: CONCURRENCY })
-})
+)
 
 interface Answer {
   readonly expiry: Expiry
@@ -207,21 +223,23 @@ const recallAnswers = (
 
 export type FindExpiry = (query: ExpiryQuery) => Expiry
 
-/** Returns the function that answers these queries. It fails if one cannot be answered, because unknown must not pass for either. */
+/** Returns the function that answers these queries. Fails if one has no answer, which must count neither as expired nor as kept. */
 export const readExpiry = Effect.fnUntraced(function*(
   cluster: Cluster,
   queries: ReadonlyArray<ExpiryQuery>
 ): Effect.fn.Return<FindExpiry, WireError> {
   const nowMs = yield* Clock.currentTimeMillis
   const answers = recallAnswers(cluster, yield* commandAnswers.current, nowMs)
-  const limited = queries.filter(({ end, limit }) => end > 0 && toCutoffMs(limit, nowMs) > 0)
-  const distinct = new Map(limited.map((query) => [keyOf(query), query]))
-  const open = [...distinct].filter(([key]) => (answers.get(key)?.validUntilMs ?? 0) <= nowMs).map(([, query]) => query)
-  const found = new Map([...distinct.keys()].map((key) => [key, answers.get(key)]))
+  const mayHaveExpired = queries.filter(({ end, limit }) => end > 0 && toCutoffMs(limit, nowMs) > 0)
+  const byKey = new Map(mayHaveExpired.map((query) => [keyOf(query), query]))
+  const needsRead = (query: ExpiryQuery): boolean => (answers.get(keyOf(query))?.validUntilMs ?? 0) <= nowMs
+  const unanswered = [...byKey.values()].filter(needsRead)
+  // The result keeps its own answers, because a later call may replace or prune the shared ones.
+  const found = new Map([...byKey.keys()].map((key) => [key, answers.get(key)]))
   for (const answer of found.values()) if (answer !== undefined) answer.usedAtMs = nowMs
-  for (const [cutoffMs, alike] of Map.groupBy(open, ({ limit }) => toCutoffMs(limit, nowMs))) {
+  for (const [cutoffMs, alike] of Map.groupBy(unanswered, ({ limit }) => toCutoffMs(limit, nowMs))) {
     // A broker may delete the offsets, or lose the lead, between the lookup and the fetch.
-    for (const { expiry, query } of yield* Effect.retry(readAlike(cluster, alike, cutoffMs), { times: 2 })) {
+    for (const { expiry, query } of yield* Effect.retry(readWithCutoff(cluster, alike, cutoffMs), { times: 2 })) {
       const mayChange = findKeptStart(expiry) < query.end
       const answer = { expiry, validUntilMs: mayChange ? nowMs + RECHECK_MS : Infinity, usedAtMs: nowMs }
       answers.set(keyOf(query), answer)

@@ -52,7 +52,7 @@ const findHidden = ({ flow, wallMs }: SummaryFacts, kind: "topic" | "group"): Hi
   )
   if (findings.length === 0) return null
   const times = findings.flatMap(({ cause }) => cause?.lastSeenAt ?? []).toSorted()
-  const [first] = times.length === findings.length ? times : []
+  const first = times.length === findings.length ? times[0] : undefined
   return {
     names: findings.map(({ subject }) => subject.name),
     since: first === undefined ? "an unknown time" : formatMoment(Date.parse(first), wallMs)
@@ -156,7 +156,10 @@ const EXTENTS: Readonly<Record<NonNullable<FindingDefinition["lacks"]>, string>>
   possibly: "possibly records"
 }
 
-/** The failover check counts the dead-lettered records too, with the older ones but without the latest. */
+/**
+ * The topics whose records are being dead-lettered or skipped now. The flow counts only the recent ones. The failover check counts
+ * older ones too, but misses those since it ran. So the higher count is a lower bound.
+ */
 const listLeftOutAbsences = (facts: SummaryFacts): ReadonlyArray<Absence> => {
   const current = listLeftOut(facts)
   if (current.length === 0) return []
@@ -167,7 +170,6 @@ const listLeftOutAbsences = (facts: SummaryFacts): ReadonlyArray<Absence> => {
   return [{ phrase: `at least ${countOf(sum(counts), "record")} of ${topics} that the flow has left out`, details: [] }]
 }
 
-/** The operator has decided against these records, so they do not wait. Only a failover would still lose them. */
 const describeSkips = ({ failover }: ReportedFlow): ReadonlyArray<string> => {
   const findings = failover?.findings.filter(({ cause }) => cause?.skipped !== undefined) ?? []
   if (findings.length === 0) return []
@@ -175,6 +177,7 @@ const describeSkips = ({ failover }: ReportedFlow): ReadonlyArray<string> => {
   return [`An operator has skipped ${records} of ${listTopics(findings.map(({ subject }) => subject.name))}.`]
 }
 
+/** A flow without failover reports what is not mirrored *yet*, so the records that an operator has skipped do not count there. */
 const omitSkips = (finding: FailoverFinding): ReadonlyArray<FailoverFinding> => {
   const { cause, records } = finding
   if (cause?.skipped === undefined || records === null) return [finding]
@@ -237,12 +240,12 @@ const describePromoted = (facts: SummaryFacts): AnswerStatus => {
   const { flow } = facts
   const { failover, partitions, source, target } = flow
   const lags = partitions.flatMap(({ lastKnownLag }) => lastKnownLag ?? [])
-  const stranded = `When "${source}" last responded, "${target}" lacked ${describeLags(lags)}. It may lack later ones.`
+  const lastLag = `When "${source}" last responded, "${target}" lacked ${describeLags(lags)}. It may lack later ones.`
   const unprotected = `No flow of this file mirrors the new records of "${target}".`
-  const details = [...lags.length === 0 ? [] : [stranded], ...lacksStandby(facts) ? [unprotected] : []]
-  const topics = listStranded(flow).length
-  if (topics > 0) {
-    const verdict = `the stranded records of ${countOf(topics, "topic")}`
+  const details = [...lags.length === 0 ? [] : [lastLag], ...lacksStandby(facts) ? [unprotected] : []]
+  const strandedTopics = listStranded(flow).length
+  if (strandedTopics > 0) {
+    const verdict = `the stranded records of ${countOf(strandedTopics, "topic")}`
     return {
       severity: "warning",
       verdict,

@@ -56,7 +56,10 @@ export const fetchAcls = (cluster: Cluster): Effect.Effect<ReadonlyArray<Acl> | 
 const describeAccess = (acls: ReadonlyArray<Acl>): string =>
   acls.map((acl) => aclKey({ ...acl, principal: "" })).toSorted().join()
 
-/** Maps what a listing calls these principals to their names, where that differs. Of two with equal ACLs, either serves. */
+/**
+ * A cluster may list a principal under an alias, as Confluent Cloud lists a service account under a number. For each of `names` that
+ * `listed` lacks, this requests its ACLs by name, and takes a listed principal with the same ACLs as its alias. Returns the names by alias.
+ */
 export const findAliases = Effect.fnUntraced(
   function*(cluster: Cluster, listed: ReadonlyArray<Acl>, names: Set<string>) {
     const byPrincipal = Map.groupBy(listed, ({ principal }) => principal)

@@ -69,7 +69,7 @@ export interface GroupPassRequest {
   readonly policy?: Exclude<CommitPolicy, "background">
   /** With a single group: the group id that receives its offsets. */
   readonly as?: string | undefined
-  /** Also moves the groups that have a life of their own on the target. */
+  /** Also moves the local groups, which run on the target independently of the source's group (localGroups.ts). */
   readonly movesLocal?: boolean
 }
 
@@ -80,7 +80,7 @@ export interface GroupPassResult {
   readonly offsets: ReadonlyArray<AssessedOffset>
   /** The source groups that belong to onceover itself. */
   readonly own: ReadonlySet<string>
-  /** The topics in which a group may read the records of a deleted predecessor. */
+  /** The copies that still have records of a source topic that was deleted and recreated. A group may read those. */
   readonly deletedTopicCopies: ReadonlyArray<DeletedTopicCopy>
 }
 
@@ -118,6 +118,10 @@ const hasSynced = (records: Observed<ControlRecords>, { group, partition, topic 
   records.isKnown &&
   readStoredGroups(records.value).findSynced(group, topic)?.some((one) => one.partition === partition) === true
 
+/**
+ * Counts, for one offset of a group, the records that it would read again, and the unread ones that only the target still has. The
+ * records that it would miss are only listed, in `missed`, because the caller judges those of all offsets together.
+ */
 const assessOffset = Effect.fnUntraced(function*(
   translator: Translator,
   snapshot: TranslationSnapshot,

@@ -33,7 +33,7 @@ export interface SharedLedger {
 /** The ledger state that survives a restart of the flow within one process. */
 export interface LedgerMemory {
   topicId: string | null
-  /** See LedgerTopicOptions. No validation shows these, so without them each restart would choose the ledger again. */
+  /** The topic configs whose correction was accepted but had no effect. Without them, each restart would choose the ledger again. */
   readonly uncorrected?: Map<string, string>
 }
 

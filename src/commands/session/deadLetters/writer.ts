@@ -1,5 +1,6 @@
 /**
- * Appends the copies of dead-lettered records through the ledger binding, as one more lane of the flow.
+ * Writes the records of `replay --dead-letters` to their target topics. It uses the ledger binding, like one more lane of the flow,
+ * so a command that is repeated, or runs twice at once, writes each record only once.
  *
  * `promote` stores a topic's state, and then fences the flow's transactional ids. The writer reads that state after its
  * InitProducerId, so it either stops or is fenced.
@@ -36,7 +37,7 @@ type PlacedRecord = MirrorRecord & Pick<Output, "placedAmong">
 export interface LateCopy {
   /** The source offset. */
   readonly offset: number
-  /** That of the source batch. The record may fit its topic only if it is compressed. */
+  /** The codec of the source batch. Uncompressed, the record might be too large for the target topic. */
   readonly codec: Codec
   /** Null if a transform has dropped the record. */
   readonly record: PlacedRecord | null
@@ -113,7 +114,7 @@ export const openWriter = Effect.fnUntraced(function*(replay: DeadLetterReplay) 
     })
   })
 
-  /** Returns the error of a batch that was not written, or null. */
+  /** Adds the copies to the transaction, with their ledger claims and offset-map record. Returns the error of a failed batch, or null. */
   const fill = Effect.fnUntraced(
     function*(transaction: BoundTransaction, at: DeadLetteredOffsets, copies: ReadonlyArray<LateCopy>) {
       const outputs = encodeOutputs(at, copies)
@@ -143,6 +144,7 @@ export const openWriter = Effect.fnUntraced(function*(replay: DeadLetterReplay) 
       // Unlike `promote`, `pause` fences no producer. Closing the binding aborts the transaction.
       if (error === null) yield* assertPermitted
       const outcome = yield* error === null ? transaction.commit : transaction.abort
+      // After a commit, wait until the ledger shows its outcome.
       if (outcome.kind === "committed") return yield* Effect.as(selectUnwritten(at, unwritten), null)
       if (error instanceof RecordRefused) return error
       if (error !== null && isPermanentRejection(error)) return yield* new CommandError({ what: error.message })

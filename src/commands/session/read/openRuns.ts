@@ -1,4 +1,9 @@
-/** Reads the flow's offset map on first use. A comparison also works without one. */
+/**
+ * Gives `verify` the runs of the offset maps, which show where a source record has its copy.
+ *
+ * `openMap` and `makeRunsFinder` read the flow's own map, and `openOppositeRuns` reads the maps of the other direction. A map is read
+ * only on first use, because it can be large, and two logs can often be compared without it.
+ */
 import { Effect, Scope } from "effect"
 import { findTopic } from "../../../kafka/admin/internalTopic.ts"
 import type { SourcePartition } from "../../../kafka/wire/partitionName.ts"
@@ -43,21 +48,30 @@ export const openMap = Effect.fnUntraced(function*({ sourceId, target }: FlowClu
   return opened
 })
 
+/**
+ * Returns a function that finds the runs from a source partition to a target partition, or null if the map has none. In its result,
+ * `late` has the copies that `replay --dead-letters` has appended out of order, and `runs` has the others.
+ */
 export const makeRunsFinder = (opened: OpenedMap) =>
-  Effect.fnUntraced(function*(from: RangeStart, to: RangeStart) {
-    const topic = yield* opened
-    const entry = topic?.map.sourcePartition(topicIdOf(from.topic, from.topicId), from.partition) ?? null
-    const runs = targetMapOf(entry, to.topic, to.partition)?.runs
-    if (topic === null || runs === undefined) return null
-    const starts = [{ side: "source", position: from.from }, { side: "target", position: to.from }] as const
-    const restored = (yield* restoreRuns(topic.history, runs, starts))(runs)
-    // A later replay may have given the record another copy.
-    const late = listLateRuns(topic.map, entry, to)
+  Effect.fnUntraced(function*(original: RangeStart, copy: RangeStart) {
+    const read = yield* opened
+    const entry = read?.map.sourcePartition(topicIdOf(original.topic, original.topicId), original.partition) ?? null
+    const runs = targetMapOf(entry, copy.topic, copy.partition)?.runs
+    if (read === null || runs === undefined) return null
+    // The map merges old runs into loose ones. Its history has the exact runs, which are needed where the two ranges start.
+    const starts = [{ side: "source", position: original.from }, { side: "target", position: copy.from }] as const
+    const findRestored = yield* restoreRuns(read.history, runs, starts)
+    const restored = findRestored(runs)
+    // A late copy no longer counts if a replay has given its record another copy since.
+    const late = listLateRuns(read.map, entry, copy)
       .filter(({ loose, source, target }) => !loose && (restored.exactOffset(source) ?? target) === target)
     return { runs: omitLateRuns(restored, late), late }
   })
 
-/** Reads, on first use, the offset maps of the direction that `reverse` has closed. They lead from this flow's target to its source. */
+/**
+ * Returns a function that finds a partition's runs in the direction that `reverse` has closed. They show which records correspond
+ * at the log start offsets, so there are none if both logs start at 0.
+ */
 export const openOppositeRuns = Effect.fnUntraced(
   function*({ source, target }: FlowClusters, topics: ReadonlyArray<MirroredTopic>, records: ControlRecords) {
     const reversed = new Map(topics.flatMap((topic) => findOpenings(records, topic) ? [[topic.source, topic]] : []))
@@ -67,7 +81,8 @@ export const openOppositeRuns = Effect.fnUntraced(
       (targets) => other.read([...reversed.values()], targets, records)
     ))
     return Effect.fnUntraced(function*({ copy, source: original }: LogPair) {
-      if (!reversed.has(original.topic) || original.start + copy.start === 0) return []
+      if (!reversed.has(original.topic) || (original.start === 0 && copy.start === 0)) return []
+      // The source of those maps is this flow's target.
       const starts = [{ side: "source", position: copy.start }, { side: "target", position: original.start }] as const
       return yield* Effect.forEach(
         (yield* read)(original.topic, original.partition)?.maps ?? [],

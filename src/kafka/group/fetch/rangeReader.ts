@@ -53,7 +53,7 @@ const sizeOf = ({ headers, key, value }: Rec): number =>
     (key?.length ?? 0) + (value?.length ?? 0)
   )
 
-/** Yields chunks of the range's records. A batch above `largeBytes` is yielded as it is. */
+/** Yields chunks of the range's records. A batch that decompresses to more than `largeBytes` is yielded undecoded instead. */
 function* decodeChunks(
   batches: ReadonlyArray<BatchView>,
   range: PartitionRange,
@@ -87,10 +87,10 @@ function* decodeChunks(
   yield* takeChunk()
 }
 
-/** Memory is the process's, so all readers share this. */
+/** The readers of a process decode only one large batch at a time, to bound its memory. */
 const largeBatchSlot = Semaphore.makeUnsafe(1)
 
-/** Returns false once `onRecords` has. */
+/** Passes the records to `onRecords`, and returns false once that has. A large batch is visited again, alone and inside the slot. */
 const visitBatches: (
   batches: ReadonlyArray<BatchView>,
   range: PartitionRange,
@@ -123,6 +123,7 @@ export const readRange = Effect.fnUntraced(function*(
     const maxBytes = Math.min(reading.maxBytes, fetchBytesOf(memory))
     const options = { ...reading, readCommitted: reading.committed, line, maxBytes }
     const fetched = yield* fetchInRange(options, range, offset)
+    // A response without batches shows that no record is left below its end offset.
     const next = fetched.next > offset ? fetched.next : fetched.end
     // The range extends past the last stable offset. Fetch again until that advances.
     if (next <= offset) continue
