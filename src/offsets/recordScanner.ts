@@ -54,7 +54,7 @@ const fetchOffsets = Effect.fnUntraced(
   Effect.orElseSucceed(() => null)
 )
 
-/** Remembers nothing. */
+/** Fetches the `ranges` in order, as far as `depth` allows. Unlike `RecordScanner`, it keeps no result for later calls. */
 export const scanRanges = Effect.fnUntraced(function*(
   cluster: Cluster,
   at: IdentifiedPartition,
@@ -101,7 +101,10 @@ export class RecordScanner {
     return this.#scanned.get(toKey(at))?.clear ?? EMPTY
   }
 
-  /** `select` narrows the offsets that are still in question. What it leaves out is left out of later scans too. */
+  /**
+   * Like `scanRanges`, but skips what earlier scans have decided. `select` gets the offsets that may still hold a record, and returns
+   * those that matter to the caller. What it leaves out is left out of later scans too.
+   */
   scan(
     at: IdentifiedPartition,
     offsets: RangeSet,
@@ -116,10 +119,12 @@ export class RecordScanner {
       const selected = select(open)
       const known = intersect(selected, recall().records)
       const pending = subtract(selected, known)
+      // "first" needs no offset past a record that is already known.
       const needed = depth === "first" ? intersect(pending, between(0, known[0]?.first ?? Infinity)) : pending
       const scanned = yield* scanRanges(this.#cluster, at, needed, depth)
       const records = union(known, scanned.records)
       const unread = union(scanned.unread, subtract(pending, needed))
+      // Offsets are remembered as `clear` only below the first unread one.
       const reached = intersect(open, between(0, unread[0]?.first ?? Infinity))
       this.#scanned.set(key, {
         clear: union(recall().clear, subtract(reached, records)).slice(-REMEMBERED_RANGES),

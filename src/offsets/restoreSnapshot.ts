@@ -35,11 +35,13 @@ export const restoreSnapshot = Effect.fnUntraced(function*(
   const { partition, position, topic } = request
   // If the source has deleted the record at the position, the consumer continues at the log start offset.
   const positions = [...new Set([position, Math.max(position, findSourceStart(snapshot, request) ?? 0)])]
+  // Unread records are counted relative to these two target offsets, so a run that spans one must be exact too.
   const limits = [target.starts.get(partitionNameOf(request.target)) ?? 0, countedEnd]
   const lookUpPositions = (side: Side) => positions.map((one): Lookup => ({ side, position: one, limits }))
 
   let restored = UNRESTORED
   const runs = findRuns(snapshot, request)
+  // `linkedEnds.source` is the source offset from which on no run has a history block.
   const hasMergedRuns = runs !== undefined && runs.linkedEnds.source > 0
   if (hasMergedRuns) {
     const lookups = [...lookUpPositions("source"), ...listBoundaries(snapshot, request)]

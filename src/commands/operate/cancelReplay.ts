@@ -30,7 +30,10 @@ const whyNotCancellable = (records: ControlRecords, replay: Replay): string | nu
     ? "an older release requested it, and did not keep the replay before it"
     : null
 
-/** The flow forgets what a recreated copy lacks once a replay is requested, so a cancellation stores that again. */
+/**
+ * If a target topic was recreated, a control record holds the offsets that it lacks. The flow may delete that record once a replay is
+ * requested, so a cancellation stores it again. This concerns the replays without an `earlierTargetId`, whose earlier copies are gone.
+ */
 const planStillMissing = (
   records: ControlRecords,
   { partitions, sourceId, target }: MirroredTopic,
@@ -63,6 +66,7 @@ const planCancel = Effect.fnUntraced(function*({ flow, mirrored, sender }: Topic
     cancelled = waiting.map(({ replay }) => replay)
     return waiting.map(({ at, replay }) => planCancellation(at, replay))
   })
+  // This call only refuses early. `apply` plans again, and its plan sets the final `cancelled`.
   yield* plan(sender.records)
   const apply = Effect.gen(function*() {
     const changes = yield* sender.order(plan)

@@ -66,7 +66,7 @@ export interface DeadLetteredRecord {
   readonly sourceOffset: number
 }
 
-/** Its `onlyOnSource` and `onlyOnTarget` count the records that precede the other log's first one, by what excuses them. */
+/** The inherited `onlyOnSource` and `onlyOnTarget` count, by reason, the records that precede the other log's first one. */
 export interface VerifiedPartition extends StartCounts {
   /** More than one if transforms merge several topics. */
   readonly sourceTopics: ReadonlyArray<string>

@@ -6,6 +6,9 @@
  *
  * Each id is stored under the target topic's name and the source topic's id. If the source topic was recreated as
  * well, it is mirrored from its beginning and nothing is missing.
+ *
+ * The file also reads and writes three related control records: the offsets that a recreated target topic lacks (*lost copies*), the
+ * target topics that a source topic has had over time (*periods*), and those to which a user's code has sent records (*chosen routes*).
  */
 import type { TopicMetadata } from "../../kafka/wire/cluster.ts"
 import type { ControlRecord, ControlRecords, RecordKind } from "../control/recordKind.ts"
@@ -84,7 +87,7 @@ export const compareTargetIds = <Route extends TopicRoute>(
   return { replaced, entries }
 }
 
-/** `reverse` pairs two topics before the direction has written anything. */
+/** Stores a route before the flow has written to its target topic, as `reverse` does for the direction that it opens. */
 export const planPairing = ({ sourceId, target, targetId }: StoredRoute): ControlRecord =>
   TargetIdRecord.make([target, sourceId], targetId)
 

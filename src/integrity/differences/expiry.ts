@@ -140,18 +140,19 @@ const examineRest = Effect.fnUntraced(function*(
  * it meets a recent segment of them. So this fetches the first batches if the first timestamp is past the log's start, and the last
  * ones if no unexpired offset was found. Fetching them always would cost a batch per partition whenever a leader starts.
  */
-const hasPassedOverAgeless = Effect.fnUntraced(function*(
+const hasSkippedAgeless = Effect.fnUntraced(function*(
   cluster: Cluster,
-  passed: ExpiryQuery,
+  skipped: ExpiryQuery,
   { firstNewer, firstTimed, start }: Lookups,
   cutoffMs: number
 ) {
-  if (start >= passed.end) return false
-  if (firstTimed > start && (yield* fetchFrom(cluster, passed, start)).some(isAgeless)) return true
+  if (start >= skipped.end) return false
+  if (firstTimed > start && (yield* fetchFrom(cluster, skipped, start)).some(isAgeless)) return true
   if (firstNewer !== NOT_FOUND) return false
-  return (yield* fetchLast(cluster, passed, start)).some((batch) => isAgeless(batch) || batch.maxTimestamp >= cutoffMs)
+  return (yield* fetchLast(cluster, skipped, start)).some((batch) => isAgeless(batch) || batch.maxTimestamp >= cutoffMs)
 })
 
+/** Answers one query from its lookups. An "ageless" answer has `keptFrom` if the age is unknown only below that offset. */
 const examine = Effect.fnUntraced(function*(
   cluster: Cluster,
   query: ExpiryQuery,
@@ -161,11 +162,11 @@ const examine = Effect.fnUntraced(function*(
   const { firstNewer, firstTimed } = lookups
   if (firstTimed === NOT_FOUND) return { end: 0, rest: "ageless" }
   // The offsets that the lookup has skipped as expired.
-  const passed = { ...query, end: firstNewer === NOT_FOUND ? query.end : Math.min(firstNewer, query.end) }
-  const { expiry, seen } = passed.end === query.end
+  const skipped = { ...query, end: firstNewer === NOT_FOUND ? query.end : Math.min(firstNewer, query.end) }
+  const { expiry, seen } = skipped.end === query.end
     ? { expiry: { end: query.end, rest: "kept" } as const, seen: [] }
     : yield* examineRest(cluster, query, firstNewer, cutoffMs)
-  if (!seen.some(isAgeless) && !(yield* hasPassedOverAgeless(cluster, passed, lookups, cutoffMs))) return expiry
+  if (!seen.some(isAgeless) && !(yield* hasSkippedAgeless(cluster, skipped, lookups, cutoffMs))) return expiry
   return { end: 0, rest: "ageless", ...expiry.rest === "kept" && { keptFrom: expiry.end } }
 })
 
@@ -201,7 +202,7 @@ interface KeptAnswers {
 /** A query stays the same until a broker deletes more, so most checks send no request. */
 const answersByClient = new WeakMap<Cluster, KeptAnswers>()
 
-/** By cluster alias. */
+/** The same answers by cluster alias, for a command that connects more than once. */
 const commandAnswers = defineSharedMap<KeptAnswers>("CommandAnswers")
 
 /** Within `work`, the answers outlast their connections. So `promote --wait` need not ask again once the clients have stopped. */

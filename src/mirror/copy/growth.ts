@@ -1,6 +1,7 @@
 /**
  * Limits what transforms add to the records. A lane sizes its fetches and transactions by the source's bytes, and a user's code can
- * multiply those. So the copy ends a batch, and then the lane's round, once the copies have grown enough.
+ * multiply those. So the copies of one *round*, the deliveries that a lane prepares together, may exceed their source batches only by
+ * an allowance. Once it is used up, the copy stops at the next record, and the round ends.
  */
 
 /** A source batch whose records grow by less than this stays one batch. Any other is split, so that the target accepts its parts. */
@@ -14,16 +15,17 @@ export class GrowthAllowance {
     this.#leftBytes = bytes
   }
 
-  /** `growth` is that of the batch that is being built. */
+  /** `growth` is what transforms have added to the batch that is still being built, and so has not been counted yet. */
   isUsedUp(growth = 0): boolean {
     return growth >= this.#leftBytes
   }
 
+  /** Credits a source batch. `addOutput` then charges the whole size of its copy, so only the difference counts. */
   addSource(storedBytes: number): void {
     this.#leftBytes += storedBytes
   }
 
-  /** The growth of its records counts until the unit is compressed. */
+  /** Charges a copy's size. That is known only after compression, so its uncompressed `growth` is charged in the meantime. */
   async addOutput<U extends { readonly bytes: number }>(unit: Promise<U>, growth: number): Promise<U> {
     const estimate = Math.max(0, growth)
     this.#leftBytes -= estimate

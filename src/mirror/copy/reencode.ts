@@ -1,4 +1,9 @@
-/** Decodes batches, keeps the acquired offsets, applies the transforms and re-encodes the records. */
+/**
+ * Decodes batches, keeps the acquired offsets, applies the transforms and re-encodes the records. There are three paths, cheapest first:
+ * - `appendParts` merges whole batches that need no change.
+ * - `copyRelabelled`, the fast path, copies a record's bytes, which `patchInPlace` may have changed, and sets its topic and headers.
+ * - Otherwise, `decodePart` builds a `MirrorRecord` and applies the transform chain to it.
+ */
 import { ProtocolError } from "../../kafka/wire/protocol/bytes.ts"
 import { RawRecords } from "../../kafka/wire/batch/rawRecords.ts"
 import type { Scratch } from "../../kafka/wire/batch/scratch.ts"
@@ -35,6 +40,7 @@ const deliveryCountAt = (delivery: Delivery, offset: number): number =>
 /** Returns the topic and headers that a record is written with, or null to drop it. */
 type Relabel = (headers: ReadonlyArray<Header>, isTombstone: boolean) => Envelope | null
 
+/** Takes the place of a value that is not null, which the fast path does not decode. */
 const PRESENT = true
 
 /** Returns null if the transforms need whole records. */
@@ -153,7 +159,8 @@ const decodePart = async (
 ): Promise<void> => {
   let { decoded } = builder
   const { allowance, chain, mergeBytes = MAX_MERGED_BYTES, targetTopic } = rules
-  let next = 0
+  // Offsets of the `acquired` ranges that hold no record become gaps. `expected` is the first one in `range` that is not accounted for.
+  let rangeIndex = 0
   let range = acquired[0]
   let expected = range?.first ?? 0
   let records = decoder.open(batch) ?? await decoder.openLarge(batch)
@@ -165,12 +172,12 @@ const decodePart = async (
   let readBytes = 0
   while (records.next()) {
     const { headersAt, offset } = records
-    // This has the previous record's headers in place of its own, which is the same in sum.
+    // The record's size, measured from the previous record's headers to its own. Only the sum matters, for `growth`.
     const sourceBytes = headersAt - readBytes
     readBytes = headersAt
     while (range !== undefined && offset > range.last) {
       if (expected <= range.last) decoded.gaps.push({ first: expected, last: range.last })
-      range = acquired[++next]
+      range = acquired[++rangeIndex]
       expected = range?.first ?? 0
     }
     if (range === undefined) break
@@ -182,6 +189,7 @@ const decodePart = async (
       await builder.finish([])
       decoded = builder.decoded
     }
+    // If the chain runs in the background, this is its outcome, or null while there is none yet. Otherwise it is undefined.
     const known = rules.outcomeAt?.(offset)
     if (known === null || failures.length === rules.maxFailures || allowance?.isUsedUp(decoded.growth) === true) {
       decoded.stoppedAt = offset
@@ -213,7 +221,7 @@ const decodePart = async (
       }
     } else keep(decoded, offset, outcome, sourceBytes)
   }
-  for (; range !== undefined; range = acquired[++next], expected = range?.first ?? 0) {
+  for (; range !== undefined; range = acquired[++rangeIndex], expected = range?.first ?? 0) {
     if (expected <= range.last) decoded.gaps.push({ first: expected, last: range.last })
   }
 }
@@ -240,6 +248,7 @@ const reencodeWith = async (
     units.push(unit)
     // The caller sees a rejected promise when it awaits `units`. Until then Node must not report it as unhandled.
     unit.catch(() => {})
+    // Limits the memory of the units that are being compressed. After a large batch, each one is awaited at once.
     await units.at(decoder.hasLargeSlot ? -1 : -MAX_COMPRESSING)
   }
   const builder: UnitBuilder = { decoded: createDecoded(delivery.partition, rules.placement), finish }

@@ -45,8 +45,9 @@ export const dateCause = ({ startedAtMs }: SummaryFacts, sinceMs: number) => ({
 })
 
 /**
- * The first symptom's advice covers the others of its kind that have the same remedies, so those are not repeated. A summary from
- * the catalog covers their messages too.
+ * The messages and remedies of one cause, without repetition. If ten topics need the same remedies, the first entry has the merged
+ * remedies of all ten, and the other entries have none. If the catalog can summarize that code, the first entry's message is the
+ * summary, and the first symptom's own message follows as a further entry.
  */
 const listAdvice = (
   { flow }: SummaryFacts,
@@ -54,19 +55,19 @@ const listAdvice = (
   all: ReadonlyArray<Symptom>
 ): ReadonlyArray<AdviceStatus> => {
   const own = first.finding
-  const others = all.filter((one) =>
+  const sameKind = all.filter((one) =>
     one !== first && one.kind === first.kind && one.finding.subject.kind === own.subject.kind
   )
     .map(({ finding }) => finding)
-  if (first.advice === null || others.length === 0) return all.flatMap(({ advice }) => advice ?? [])
+  if (first.advice === null || sameKind.length === 0) return all.flatMap(({ advice }) => advice ?? [])
   const cause = identifyCause(own)
-  const covered = new Set([own, ...others.filter((one) => identifyCause(one) === cause)])
-  const remedyLines = layOutRemedies(mergeRemedies([own, ...covered.values().drop(1)]))
-  const explanation = explainGroup([own, ...others], flow)
-  const subjects = `${own.subject.kind}s: ${listFirst(listSubjects([own, ...others]), NAMED_SUBJECTS)}`
+  const sameRemedies = new Set([own, ...sameKind.filter((one) => identifyCause(one) === cause)])
+  const remedyLines = layOutRemedies(mergeRemedies([own, ...sameRemedies.values().drop(1)]))
+  const explanation = explainGroup([own, ...sameKind], flow)
+  const subjects = `${own.subject.kind}s: ${listFirst(listSubjects([own, ...sameKind]), NAMED_SUBJECTS)}`
   const message = explanation === null ? first.advice.message : [subjects, ...explanation.slice(1)].join(". ")
   const rest = all.filter((one) => one !== first || explanation !== null).flatMap(({ advice, finding }) =>
-    advice === null ? [] : [covered.has(finding) ? { ...advice, remedyLines: [] } : advice]
+    advice === null ? [] : [sameRemedies.has(finding) ? { ...advice, remedyLines: [] } : advice]
   )
   return [{ ...first.advice, message, remedyLines }, ...rest]
 }
@@ -119,7 +120,14 @@ const toCause = (facts: SummaryFacts, first: Symptom, all: ReadonlyArray<Symptom
 const listTopics = ({ cause, subject, topics = [] }: OpenFinding): ReadonlyArray<string> =>
   subject.kind === "topic" ? [subject.name] : cause?.topic === undefined ? topics : [cause.topic]
 
-/** A finding explains another only if they have a topic in common, or if one of them has no topic. */
+/**
+ * A finding explains another only if they have a topic in common, or if one of them has no topic. That is so if its links from
+ * `listAsCause` overlap the other's from `listAsEffect`. For an effect with the code E:
+ *
+ *                   about orders              without a topic
+ *     the cause     "E", "E in orders"        "E", "E in *"
+ *     the effect    "E in *", "E in orders"   "E"
+ */
 const listAsCause = (finding: OpenFinding): ReadonlyArray<string> => {
   const topics = listTopics(finding)
   return (findDefinition(finding.code)?.explains ?? []).flatMap((effect) => [

@@ -45,12 +45,17 @@ export const makeRouteFinder = (topics: ReadonlyArray<AclRoute>, naming: Pick<Na
 
 const isCopied = (acl: Acl): boolean => isOnTopics(acl) && !(isAllow(acl) && acl.operation === WRITE)
 
-const reduce = (acl: Acl): Acl => isAllow(acl) && acl.operation === ALL ? { ...acl, operation: READ } : acl
+const limitToRead = (acl: Acl): Acl => isAllow(acl) && acl.operation === ALL ? { ...acl, operation: READ } : acl
 
-/** On a target that is open by default, the first ACL of a copy would lock out the readers that the source allows by a prefix. */
+/**
+ * Copies the source's prefixed ALLOWs as literal ones, but only to the `closed` topics: those on a target that is open by default, which
+ * the mirror protects with an ACL. A topic's first ACL ends that default, and would lock out the readers that a prefix allows.
+ */
 export const listPrefixCopies = (source: ReadonlyArray<Acl>, closed: ReadonlyArray<AclRoute>): ReadonlyArray<AclCopy> =>
   source.filter((acl) => isCopied(acl) && isAllow(acl) && acl.patternType === PREFIXED).flatMap((acl) =>
-    closed.filter((route) => route.source.startsWith(acl.resourceName)).map((route) => copyToTopic(reduce(acl), route))
+    closed.filter((route) => route.source.startsWith(acl.resourceName)).map((route) =>
+      copyToTopic(limitToRead(acl), route)
+    )
   )
 
 export const listTopicCopies = (
@@ -61,6 +66,8 @@ export const listTopicCopies = (
   const findRoutes = makeRouteFinder(topics, naming)
   return source.flatMap((acl) => {
     if (!isCopied(acl) || acl.patternType !== LITERAL) return []
-    return (isWildcard(acl) ? topics : findRoutes(acl.resourceName)).map((route) => copyToTopic(reduce(acl), route))
+    return (isWildcard(acl) ? topics : findRoutes(acl.resourceName)).map((route) =>
+      copyToTopic(limitToRead(acl), route)
+    )
   })
 }

@@ -1,4 +1,14 @@
-/** How the keys of a copy follow from those of its source topic, which decides how a missed tombstone can be found. Pure. */
+/**
+ * Determines how the keys of a compacted copy follow from those of its source topic. Pure. `makeKeyRelation` is the entry point.
+ *
+ * If the flow misses a tombstone, the copy keeps a key that the source has deleted. The relation decides whether comparing the two
+ * topics can find that key. For example, with default settings and no other writer:
+ *
+ *     no transforms                        "same"
+ *     a Mask that hashes the keys          "derived"
+ *     that Mask, and a user's module       "untraceable"
+ *     only the module                      null: the tombstones are not tracked
+ */
 import { offsetModeOf } from "../../config/offsetMode.ts"
 import { isPlacedByKey } from "../../config/partitioning.ts"
 import { isSameCluster } from "../../config/sameCluster.ts"
@@ -16,7 +26,7 @@ import { loopsBack, mayWriteTo } from "../../topics/topology.ts"
 /**
  * - same: the copy should have exactly the source's keys, in the same partitions.
  * - derived: each of its keys is the image of one of the source's, in any partition. A filter may have left others out.
- * - untraceable: it is masked, and a module, a split or another writer hides which source key each belongs to.
+ * - untraceable: it is masked, and a module, a split among several target topics or another writer hides the source key of each key.
  */
 export type KeyRelation = "same" | "derived" | "untraceable"
 
@@ -27,15 +37,22 @@ const keepsKeys = (spec: TransformSpec): boolean => PASSING_TYPES.includes(spec.
 
 const hasMask = ({ transforms }: ResolvedFlow): boolean => transforms.some(({ type }) => type === "Mask")
 
-/** Such a flow only reads its source, so its copies count as derived even if they have the source's keys. */
+/**
+ * A masked copy that is no standby. It never counts as "same", even if it has the source's keys, because `keys --delete` would then
+ * write tombstones to the source, which such a flow should only read.
+ */
 const isMaskedExport = (flow: ResolvedFlow): boolean => hasMask(flow) && !flow.isFailoverEnabled
 
-/** A router or a module counts for every topic of the flow, because it may add another topic's keys to this one's copy. */
-const passesKeys = (flow: ResolvedFlow, { source, target }: MirroredTopic): boolean =>
-  !flow.transforms.some(mayReroute) && !isPlacedByKey(flow) && !isMaskedExport(flow) &&
-  traceTransforms(flow, target).every(({ selects, spec }) => selects === "none" || keepsKeys(spec)) &&
-  (flow.schemas?.mode !== "translate-ids" || source === target)
+/** Whether the flow writes every key of the topic, unchanged and to the same partition. Other writers are not considered. */
+const passesKeys = (flow: ResolvedFlow, { source, target }: MirroredTopic): boolean => {
+  // A router or a module counts for every topic of the flow, because it may add another topic's keys to this one's copy.
+  if (flow.transforms.some(mayReroute) || isPlacedByKey(flow) || isMaskedExport(flow)) return false
+  const applied = traceTransforms(flow, target).filter(({ selects }) => selects !== "none")
+  const translatesIdsOfRenamedTopic = flow.schemas?.mode === "translate-ids" && source !== target
+  return applied.every(({ spec }) => keepsKeys(spec)) && !translatesIdsOfRenamedTopic
+}
 
+/** Whether the topic is mirrored in a loop, or another configured flow may write to its copy. */
 const hasOtherFlow = (config: ResolvedConfig, flow: ResolvedFlow, topic: MirroredTopic): boolean =>
   loopsBack(config, flow, topic.source) ||
   config.flows.some((one) =>
@@ -45,16 +62,19 @@ const hasOtherFlow = (config: ResolvedConfig, flow: ResolvedFlow, topic: Mirrore
 export const hasSameKeys = (config: ResolvedConfig, flow: ResolvedFlow, topic: MirroredTopic): boolean =>
   passesKeys(flow, topic) && !hasOtherFlow(config, flow, topic)
 
-/** The file then means the copy to keep deleted keys. */
+/** With such a filter, the user wants the copy to keep deleted keys, so there is nothing to track. */
 const dropsTombstones = ({ spec: { negate, predicate, type } }: TopicTransform): boolean =>
   type === "Filter" && predicate?.type === "RecordIsTombstone" && !negate
 
-/** True for the topics of a flow that has a `Mask` or places by key, unless their keys pass as they are to a standby. */
+/** Whether the flow's settings allow the relation "derived" or "untraceable". `makeKeyRelation` also considers other writers. */
 export const mayDeriveKeys = (flow: ResolvedFlow, topic: MirroredTopic): boolean =>
   (isPlacedByKey(flow) || hasMask(flow)) && !passesKeys(flow, topic) &&
   !traceTransforms(flow, nameBeforeRouting(topic)).some(dropsTombstones)
 
-/** The offsets of a copy to which groups may move must all hold mirrored records. */
+/**
+ * Whether `keys --delete` may write tombstones directly to the copy. They would take up offsets without being mirrored records. A
+ * copy that keeps the source's partitions does not allow that if groups may move to it, or if its offsets must equal the source's.
+ */
 export const mayDeleteInCopy = (flow: ResolvedFlow): boolean =>
   isPlacedByKey(flow) || (!flow.isFailoverEnabled && !offsetModeOf(flow).resumesFromTarget)
 
@@ -66,6 +86,7 @@ export const makeKeyRelation = (
 ): (topic: MirroredTopic) => KeyRelation | null => {
   const listRoutes = indexRoutes(records)
   let identities: Identities | undefined
+  /** Whether the flow has a route to the copy from another source topic. An earlier topic of the same name does not count. */
   const isMerged = ({ source, sourceId, target }: MirroredTopic): boolean =>
     listRoutes(target).some(({ sourceId: id }) =>
       id !== sourceId && (identities ??= readIdentities(records)).get(source)?.has(id) !== true
@@ -73,9 +94,12 @@ export const makeKeyRelation = (
   return (topic) => {
     if (hasSameKeys(config, flow, topic)) return "same"
     if (!mayDeriveKeys(flow, topic)) return null
-    const isSplit = flow.transforms.some(isUserCode) || topic.otherTargets !== undefined
-    const isShared = topic.use !== undefined || isMerged(topic) || hasOtherFlow(config, flow, topic)
-    if (!isSplit && !isShared) return "derived"
-    return isMaskedExport(flow) || listKeyMasks(takeKeyFingerprint(flow, topic)).length > 0 ? "untraceable" : null
+    const mayBeSplit = flow.transforms.some(isUserCode) || topic.otherTargets !== undefined
+    const ownsCopy = topic.use === undefined
+    const isOnlyWriter = ownsCopy && !isMerged(topic) && !hasOtherFlow(config, flow, topic)
+    if (!mayBeSplit && isOnlyWriter) return "derived"
+    // The keys cannot be compared. A masked copy is tracked all the same, to warn once a tombstone may have expired.
+    const isMasked = isMaskedExport(flow) || listKeyMasks(takeKeyFingerprint(flow, topic)).length > 0
+    return isMasked ? "untraceable" : null
   }
 }

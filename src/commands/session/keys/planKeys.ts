@@ -1,4 +1,13 @@
-/** Compares one compacted topic's keys in the direction from its primary, and deletes those that only the standby has. */
+/**
+ * Plans `onceover keys` for one compacted topic. If a tombstone expires on the primary before it is mirrored, its key stays alive on the
+ * standby. The command finds such *deleted keys* by comparing the two logs, and with `--delete` writes their tombstones again.
+ *
+ * The copy's `KeyRelation` (keyRelation.ts) decides what is possible:
+ *
+ *     same          the tombstones go to the primary, and are mirrored from there
+ *     derived       the tombstones go to the copy itself, because its keys may be masked or in other partitions
+ *     untraceable   the keys cannot be compared, so the command refuses
+ */
 import { Effect } from "effect"
 import { listDirections, oppositeOf } from "../../../config/reverseFlow.ts"
 import { findTopic } from "../../../kafka/admin/internalTopic.ts"
@@ -24,7 +33,7 @@ import { pluralize } from "../../../util/plural.ts"
 import { type QuietTopic, writeTombstones } from "./writeTombstones.ts"
 import { planTombstoneCheck } from "../../../flow/state/comparisons.ts"
 
-/** The direction that `reverse` will open for a promoted topic. */
+/** A promoted topic has its primary on the flow's target. So it is compared in the opposite direction, which `reverse` will open. */
 const connectOpposite = Effect.fnUntraced(
   function*({ clusters, config, flow, mirrored }: KeyedFlow & { readonly mirrored: MirroredTopic }) {
     const primary = yield* findTopic(clusters.target, mirrored.source)
@@ -43,8 +52,8 @@ const connectOpposite = Effect.fnUntraced(
   }
 )
 
-/** Where the tombstones of the topic's deleted keys go. */
-const readQuietTopic = Effect.fnUntraced(function*({ clusters }: KeyedFlow, topic: CompactedTopic) {
+/** The topic that gets the tombstones, with the end offsets that it must not pass meanwhile. `writers` follows "Stop" in a message. */
+const readDestination = Effect.fnUntraced(function*({ clusters }: KeyedFlow, topic: CompactedTopic) {
   if (topic.keys === "same") {
     return {
       cluster: clusters.source,
@@ -72,19 +81,23 @@ export const readKeyedTopics = Effect.fnUntraced(function*(session: FlowSession)
   return { topics: tracked.filter((topic) => topic.keys !== "untraceable" || needsKeyComparison(topic)), undecided }
 })
 
+/**
+ * Refuses a topic whose keys cannot be compared, and changes nothing. The returned `apply` compares the keys, writes the tombstones
+ * if `deletes` is set, and stores the result in the control topic, unless the topic is promoted.
+ */
 export const planKeyComparison = Effect.fnUntraced(
   function*(context: SendContext, named: MirroredTopic, deletes: boolean) {
     const { config, reader, sender } = context
-    const found = { config, flow: context.flow, clusters: yield* requireKnown(reader.clusters), mirrored: named }
+    const forward = { config, flow: context.flow, clusters: yield* requireKnown(reader.clusters), mirrored: named }
     if (sender.records.size === 0) return yield* refuse("the flow has not run yet")
     const isPromoted = toTopicState(readCommands(sender.records).stateOf(named.source)) === "promoted"
     const { clusters, flow, mirrored, records } = isPromoted
-      ? yield* connectOpposite(found)
-      : { ...found, records: sender.records }
-    const isTracked = isPromoted
-      ? hasSameKeys(config, found.flow, mirrored)
+      ? yield* connectOpposite(forward)
+      : { ...forward, records: sender.records }
+    const hasKeyRelation = isPromoted
+      ? hasSameKeys(config, forward.flow, mirrored)
       : makeKeyRelation(config, flow, records)(mirrored) !== null
-    if (!isTracked) {
+    if (!hasKeyRelation) {
       return yield* refuse(
         `the flow may change the keys of ${named.source} or their partitions, or another flow writes to its copy. Use verify`
       )
@@ -94,7 +107,7 @@ export const planKeyComparison = Effect.fnUntraced(
     if (topic === undefined) {
       return yield* refuse(`${named.source} is not compacted on "${flow.source}", or its configs may not be described`)
     }
-    const refuseInCopy = (reason: string) =>
+    const refuseAndAdviseNewCopy = (reason: string) =>
       makeAdvisedError(CommandError, {
         message: `nothing was changed: ${reason}`,
         remedies: adviseNewCopy(config.path, topic)
@@ -102,27 +115,27 @@ export const planKeyComparison = Effect.fnUntraced(
     if (topic.keys === "untraceable") {
       const reason = describeUntraceable(flow, topic)
       return yield* needsKeyComparison(topic)
-        ? refuseInCopy(`tombstones may have expired before they were mirrored, and ${reason}`)
+        ? refuseAndAdviseNewCopy(`tombstones may have expired before they were mirrored, and ${reason}`)
         : refuse(`${reason}. No tombstone has expired before the flow has read it`)
     }
     const apply = Effect.gen(function*() {
-      const quiet = yield* readQuietTopic(parts, topic)
+      const destination = yield* readDestination(parts, topic)
       const { check, deleted, whyUncertain } = yield* compareKeys(yield* readKeyContext(parts, records, [topic]), topic)
-      const writes = deletes && check.deletedKeys > 0
-      if (writes && whyUncertain !== null) {
+      const mustWrite = deletes && check.deletedKeys > 0
+      if (mustWrite && whyUncertain !== null) {
         const message =
           `nothing was changed: the keys of ${topic.source} may be another flow's, and ${whyUncertain}. ` +
           "Run the command again once the mirror can read that topic"
         return yield* new CommandError({ what: message })
       }
-      if (writes && topic.keys === "derived" && !mayDeleteInCopy(flow)) {
+      if (mustWrite && topic.keys === "derived" && !mayDeleteInCopy(flow)) {
         const keys = pluralize(deleted.length, "deleted key")
-        return yield* refuseInCopy(
+        return yield* refuseAndAdviseNewCopy(
           `${topic.target} has ${keys}, but takes only mirrored records, because groups may move to it or its offsets are equal`
         )
       }
-      if (writes) yield* writeTombstones(quiet, deleted)
-      const stored = writes ? { ...check, deletedKeys: 0 } : check
+      if (mustWrite) yield* writeTombstones(destination, deleted)
+      const stored = mustWrite ? { ...check, deletedKeys: 0 } : check
       if (!isPromoted) yield* sender.write([planTombstoneCheck(topic.source, stored)])
       return { flow, deleted, topic }
     })

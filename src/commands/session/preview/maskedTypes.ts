@@ -1,9 +1,15 @@
-/** Warns of what the types of the masked fields show: hashes of one id that would not join, and blanks that a reader may reject. */
+/**
+ * Collects two warnings about the types of the fields that `check` has masked:
+ * - Two fields seem to hold the same id, because their names or values match, but their hashes are of different kinds. If
+ *   `customer_id` is a string in one topic and a number in another, the copies can no longer be joined on it.
+ * - A field has a type that onceover does not know, so a consumer may reject its masked value.
+ */
 import { aboutFlow, aboutTopic, type Finding, makeFinding } from "../../../flow/findings/finding.ts"
 import type { FieldReports, MaskedField } from "../../../metrics/maskCounts.ts"
 
 interface HashedField {
   readonly label: string
+  /** The form that the field's type gives its hash, such as "string" or "64-bit". */
   readonly kind: string
   readonly isPlainKey: boolean
 }
@@ -35,6 +41,7 @@ export class MaskedTypes implements FieldReports {
     this.#flow = flow
   }
 
+  /** `text` is the value before it was hashed. */
   addHashed(field: MaskedField, kind: string, text: string): void {
     const hashed = { label: describeField(field), kind, isPlainKey: field.part === "key" && field.path === "" }
     const name = nameId(field)

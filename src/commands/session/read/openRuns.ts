@@ -63,14 +63,17 @@ export const makeRunsFinder = (opened: OpenedMap) =>
     const findRestored = yield* restoreRuns(read.history, runs, starts)
     const restored = findRestored(runs)
     // A late copy no longer counts if a replay has given its record another copy since.
-    const late = listLateRuns(read.map, entry, copy)
-      .filter(({ loose, source, target }) => !loose && (restored.exactOffset(source) ?? target) === target)
+    const late = listLateRuns(read.map, entry, copy).filter(({ loose, source, target }) => {
+      if (loose) return false
+      const currentCopy = restored.exactOffset(source)
+      return currentCopy === null || currentCopy === target
+    })
     return { runs: omitLateRuns(restored, late), late }
   })
 
 /**
  * Returns a function that finds a partition's runs in the direction that `reverse` has closed. They show which records correspond
- * at the log start offsets, so there are none if both logs start at 0.
+ * at the log start offsets. That is not needed if both logs start at 0, so the function then returns none.
  */
 export const openOppositeRuns = Effect.fnUntraced(
   function*({ source, target }: FlowClusters, topics: ReadonlyArray<MirroredTopic>, records: ControlRecords) {
@@ -84,8 +87,9 @@ export const openOppositeRuns = Effect.fnUntraced(
       if (!reversed.has(original.topic) || (original.start === 0 && copy.start === 0)) return []
       // The source of those maps is this flow's target.
       const starts = [{ side: "source", position: copy.start }, { side: "target", position: original.start }] as const
+      const findMaps = yield* read
       return yield* Effect.forEach(
-        (yield* read)(original.topic, original.partition)?.maps ?? [],
+        findMaps(original.topic, original.partition)?.maps ?? [],
         ({ history, runs }) => Effect.map(restoreRuns(history, runs, starts), (findRestored) => findRestored(runs))
       )
     })

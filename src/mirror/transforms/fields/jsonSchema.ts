@@ -1,8 +1,12 @@
 /**
- * Reads what a JSON Schema says about the values that a mask replaces.
+ * Keeps a masked JSON document valid under its JSON Schema. A mask replaces a value with a hash or with a *blank*, a placeholder. The
+ * usual blank of a number is 0, but under `{ "minimum": 18 }` it must be 18. `parseJsonSchema` returns the root `JsonType`, which
+ * jsonReader.ts follows through the document to get each replacement.
  *
- * The reader does not know which branch of a `oneOf` a value has taken, so it first uses what any of them declares. That is exact for
- * most schemas. Where it may not be, the copy is validated, and if it does not fit, made again with the branches of the original.
+ * A document is masked in up to two attempts:
+ * 1. `SchemaType` does not know which branch of a `oneOf`, `anyOf` or `if` a value has taken, so it uses what any of them declares.
+ *    That is exact for most schemas. Where it may not be, it sets `needsValidation`, and `ensureFit` validates the copy.
+ * 2. If the copy is invalid, the original is masked again with `narrowType`, which uses only the branches that apply to it.
  */
 import { isObject, parseJson } from "../../../util/json.ts"
 import { isInt32 } from "./connectSchema.ts"
@@ -42,6 +46,7 @@ const OBJECT_CONDITIONS = [
   "propertyNames"
 ]
 const ARRAY_CONDITIONS = [...CONDITIONS, "contains"]
+/** With these, the usual blank or hash of a string, number or boolean may be invalid. */
 const PLAIN_LIMITS = [
   ...CONDITIONS,
   "exclusiveMaximum",
@@ -53,25 +58,27 @@ const PLAIN_LIMITS = [
   "multipleOf",
   "pattern"
 ]
-/** Of the elements of an array that get different blanks. */
+/** Under `uniqueItems`, the elements of an array need different blanks. At most this many are used. */
 const MAX_VARIANTS = 100
 
-/** How a value's container has led to its type. */
-interface Origin {
-  /** False if its schemas come from branches of which only some apply. */
+/** What a value's type depends on, apart from its own schemas. */
+interface TypeContext {
+  /** False if an enclosing object or array has conditions or alternatives, so that some of the value's schemas may not apply. */
   readonly isExact: boolean
+  /** Set for a field of a named struct, such as the `wkb` of Debezium's Geometry. */
   readonly asMember?: NamedType | undefined
-  /** For the second attempt: the type of the first, and which blank to take. */
+  /** In the second attempt: the value's type in the first. Its blank and its hash are tried first. */
   readonly preferred?: SchemaType | null
+  /** In the second attempt: how many valid blanks to skip, so that the elements of an array differ. */
   readonly variant?: number
 }
 
-/** The types of one schema and its references. A recursive schema has a finite number of them. */
+/** Creates and caches the types of one schema and its references, so that a recursive schema has a finite number of them. */
 class JsonTypes {
   readonly documents: Documents
   readonly validator: JsonValidator
   /** Set while a document is masked, if its copy may not fit. */
-  needsCheck = false
+  needsValidation = false
   readonly #ids = new Map<unknown, number>()
   readonly #types = new Map<string, SchemaType>()
 
@@ -81,15 +88,15 @@ class JsonTypes {
   }
 
   /** Null if none of the schemas says anything. */
-  find(schemas: ReadonlyArray<Subschema>, origin: Origin): SchemaType | null {
+  find(schemas: ReadonlyArray<Subschema>, context: TypeContext): SchemaType | null {
     const roots = [
       ...new Map(schemas.filter(({ keywords }) => isObject(keywords)).map((one) => [one.keywords, one])).values()
     ]
     if (roots.length === 0) return null
-    const { asMember, isExact, preferred, variant } = origin
+    const { asMember, isExact, preferred, variant } = context
     const parts = [asMember, isExact, preferred, variant, ...roots.map(({ keywords }) => keywords)]
     const key = String(parts.map((part) => this.#ids.getOrInsert(part, this.#ids.size)))
-    return this.#types.getOrInsertComputed(key, () => new SchemaType(roots, origin, this))
+    return this.#types.getOrInsertComputed(key, () => new SchemaType(roots, context, this))
   }
 
   /** True if a value of one of these types may take one of several branches. */
@@ -104,6 +111,7 @@ class JsonTypes {
   }
 }
 
+/** The subschemas that `list` picks from each branch, such as those of one property. */
 const selectInner = (branches: ReadonlyArray<Branch>, list: (keywords: Keywords) => ReadonlyArray<unknown>) =>
   branches.flatMap(({ document, keywords }) => list(keywords).map((inner) => ({ document, keywords: inner })))
 
@@ -113,6 +121,7 @@ const describeViolation = ({ keyword, path }: Violation): string => {
     "Blank that field by removing its path from the mask, or keep it together with the fields on which its schema depends"
 }
 
+/** The type of a value. Its `roots` are the schemas given for it, and its `branches` add all that they refer to or combine. */
 class SchemaType implements JsonType {
   readonly minItems: number
   readonly is32Bit: boolean
@@ -134,16 +143,16 @@ class SchemaType implements JsonType {
   readonly #plain: PlainValues
   /** By a value's first byte. */
   readonly #blanks: Array<Choice<Buffer> | undefined> = []
-  /** Null or the default, for a type with an unknown name. */
+  /** The blank of a Connect or Debezium type that namedTypes.ts lacks: null or else the default, if the schema allows it. */
   readonly #fallback: unknown
 
-  constructor(roots: ReadonlyArray<Subschema>, origin: Origin, types: JsonTypes) {
+  constructor(roots: ReadonlyArray<Subschema>, context: TypeContext, types: JsonTypes) {
     const branches = expandSchemas(types.documents, roots)
     const list = (keyword: string) => listKeyword(branches, keyword)
     this.#roots = roots
     this.#branches = branches
     this.#types = types
-    this.#isExact = origin.isExact
+    this.#isExact = context.isExact
     this.#isConditionalObject = hasAnyKeyword(branches, OBJECT_CONDITIONS) || types.hasAlternatives(branches, "object")
     this.#isConditionalArray = hasAnyKeyword(branches, ARRAY_CONDITIONS) || types.hasAlternatives(branches, "array")
     this.#hasUniqueItems = list("uniqueItems").includes(true)
@@ -162,11 +171,11 @@ class SchemaType implements JsonType {
     const accepts = (value: unknown): boolean => roots.every((root) => types.validator.accepts(root, value))
     this.#plain = new PlainValues({
       branches,
-      // Among branches, the usual value may fit one that says nothing about it. Validating the copy shows that.
-      accepts: origin.isExact && (isLimited || origin.preferred !== undefined) ? accepts : null,
-      asMember: origin.asMember,
-      preferred: origin.preferred ? origin.preferred.#plain : null,
-      variant: origin.variant ?? 0
+      // If only some of the schemas apply, testing against all could reject a valid value. Validating the copy decides instead.
+      accepts: context.isExact && (isLimited || context.preferred !== undefined) ? accepts : null,
+      asMember: context.asMember,
+      preferred: context.preferred ? context.preferred.#plain : null,
+      variant: context.variant ?? 0
     })
     if (named === null && isTypeName(declared["name"])) {
       this.#fallback = [null, ...list("default")].find(accepts)
@@ -179,7 +188,7 @@ class SchemaType implements JsonType {
   }
 
   findMember(name: string): SchemaType | null {
-    if (this.#isConditionalObject) this.#types.needsCheck = true
+    if (this.#isConditionalObject) this.#types.needsValidation = true
     const key = this.#declared.has(name) ? name : null
     const known = this.#members.get(key)
     if (known !== undefined) return known
@@ -192,7 +201,7 @@ class SchemaType implements JsonType {
   }
 
   findElement(index: number): SchemaType | null {
-    if (this.#isConditionalArray || (this.#hasUniqueItems && index > 0)) this.#types.needsCheck = true
+    if (this.#isConditionalArray || (this.#hasUniqueItems && index > 0)) this.#types.needsValidation = true
     const key = Math.min(index, this.#tupleLength)
     const known = this.#elements.get(key)
     if (known !== undefined) return known
@@ -207,7 +216,7 @@ class SchemaType implements JsonType {
 
   findBlank(first: number): Buffer {
     const { fits, value } = this.#blanks[first] ??= this.#chooseBlank(first)
-    if (!fits) this.#types.needsCheck = true
+    if (!fits) this.#types.needsValidation = true
     return value
   }
 
@@ -221,29 +230,30 @@ class SchemaType implements JsonType {
     return choice && this.#take(choice)
   }
 
+  /** Called on the root type after the first attempt. Returns its `copy`, or makes the second attempt. */
   ensureFit(original: Buffer, copy: Buffer, start: number, again: SecondAttempt): Buffer {
     const types = this.#types
-    if (!types.needsCheck) return copy
-    types.needsCheck = false
+    if (!types.needsValidation) return copy
+    types.needsValidation = false
     if (copy === original) return copy
     const parse = (bytes: Buffer): unknown => parseJson(bytes.toString("utf8", start))
     const root = this.#roots[0] as Subschema
     const masked = parse(copy)
     if (types.validator.accepts(root, masked)) return copy
     const value = parse(original)
-    // Only readers that do not validate can read such an original, and they read the copy too.
+    // The original is invalid too. So its consumers do not validate, and will accept the copy.
     if (!types.validator.accepts(root, value)) return copy
     const second = again.mask(
       narrowType({ again, types }, [root], { isExact: true, preferred: this, variant: 0 }, value, masked)
     )
-    types.needsCheck = false
+    types.needsValidation = false
     const violation = types.validator.explain(root, parse(second))
     if (violation !== null) throw new UnreadableDocument(describeViolation(violation))
     return second
   }
 
   #take<A>({ fits, value }: Choice<A>): A {
-    if (!fits) this.#types.needsCheck = true
+    if (!fits) this.#types.needsValidation = true
     return value
   }
 
@@ -264,19 +274,19 @@ class SchemaType implements JsonType {
 }
 
 /**
- * The type of one value, with only the branches that its original has taken. An `if` follows the first copy, because it may test a
- * masked field, whose value must not show.
+ * The second attempt's type of one value, with only the branches that its `original` has taken. An `if` is evaluated on `masked`, the
+ * value from the first attempt, because it may test a masked field, and the choice of `then` or `else` would reveal that field.
  */
 const narrowType = (
-  context: { readonly again: SecondAttempt; readonly types: JsonTypes },
+  attempt: { readonly again: SecondAttempt; readonly types: JsonTypes },
   schemas: ReadonlyArray<Subschema>,
-  origin: Required<Omit<Origin, "asMember">> & Origin,
+  context: Required<Omit<TypeContext, "asMember">> & TypeContext,
   original: unknown,
   masked: unknown
 ): JsonType | null => {
-  const { again, types } = context
-  const whole = types.find(schemas, origin)
-  const { preferred, variant } = origin
+  const { again, types } = attempt
+  const whole = types.find(schemas, context)
+  const { preferred, variant } = context
   if (whole === null || !isObject(original)) return whole ?? preferred
   const { documents, validator } = types
   const branches = expandSchemas(documents, schemas, ({ document, keywords }) => {
@@ -289,11 +299,11 @@ const narrowType = (
       ...listDependencies(keywords, (name) => Object.hasOwn(original, name)).filter((one) => !Array.isArray(one))
     ]
   })
-  const narrowInner = (name: string, inner: ReadonlyArray<Subschema>, changes: Partial<typeof origin>) =>
+  const narrowInner = (name: string, inner: ReadonlyArray<Subschema>, changes: Partial<typeof context>) =>
     narrowType(
-      context,
+      attempt,
       inner,
-      { ...origin, asMember: undefined, ...changes },
+      { ...context, asMember: undefined, ...changes },
       getOwn(original, name),
       getOwn(masked, name) ?? getOwn(masked, again.hashName(name))
     )

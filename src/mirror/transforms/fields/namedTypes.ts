@@ -1,6 +1,7 @@
 /**
- * The named types of Connect, Debezium, Confluent and Google, for every format. A reader parses a value of such a type, so its blank
- * and its hash must be values of that type. Copies are joined with earlier ones, so an entry must never change a valid result.
+ * How to mask the named types of Connect, Debezium, Confluent and Google, in every format. A mask replaces a value with a hash or with
+ * a *blank*, a placeholder. Consumers parse such a type, so both must be valid for it: io.debezium.time.ZonedTimestamp is a string,
+ * but its blank is "1970-01-01T00:00:00Z". Users join new copies with earlier ones, so never change a blank or a hash that is valid.
  */
 import { isObject } from "../../../util/json.ts"
 import { type HashKind, NIL_UUID, toHashNumber, toKind, toUuid } from "./hashes.ts"
