@@ -60,7 +60,7 @@ for (const measure of await loadMeasures()) {
 }
 console.log(`\n${results.format()}`)
 if (options.publish && !results.hasFailed) {
-  publishFigures((page) => updateTables(page, results.listDelays))
+  publishFigures((pages) => ({ ...pages, manual: updateTables(pages.manual, results.listDelays) }))
   console.log(
     "Updated docs/reference/performance.md and the README's chart. Make sure that the page names this machine."
   )

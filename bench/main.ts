@@ -5,8 +5,8 @@ import { dirname, join } from "node:path"
 import { projectRoot } from "../test/kit/paths.ts"
 import { measureShapes } from "./measure.ts"
 import { HELP, type Options, parseOptions } from "./options.ts"
-import { publishFigures } from "./publish.ts"
-import { formatFigures, formatTables, replaceGenerated } from "./report.ts"
+import { publishFigures, replaceComparison } from "./publish.ts"
+import { formatFigures, formatTables } from "./report.ts"
 import { describeConditions, readResults, readVersion, type Results } from "./results.ts"
 import { openSession } from "./session.ts"
 import { SHAPES } from "./shapes.ts"
@@ -58,11 +58,8 @@ const publish = (results: Results): void => {
       throw new Error(`--publish needs ${PUBLISHED_ROUNDS} rounds, but ${cell} has ${length}`)
     }
   }
-  const { length: failed } = results.failures
-  const warning = failed === 0 ? "" : `\n\nFailed runs, which the table leaves out: ${failed}.`
-  const text = `${formatTables(results, SHAPES)}\n\n${results.conditions}${warning}`
-  publishFigures((page) => replaceGenerated(page, text))
-  print("Updated docs/reference/performance.md and the README's chart.")
+  publishFigures((pages) => replaceComparison(pages, results))
+  print("Updated docs/reference/performance.md, bench/tables.md and the README's chart.")
 }
 
 const main = async (args: ReadonlyArray<string>): Promise<number> => {

@@ -26,7 +26,7 @@ Compares onceover with MirrorMaker 2. bench/README.md lists the other benchmarks
   --source HOST:PORT --target HOST:PORT
                       uses running brokers instead of starting two, which rules out the replicated and the far shapes
   --from FILE         reads the results of an earlier run instead of measuring
-  --publish           writes the results into docs/reference/performance.md, and redraws the README's chart
+  --publish           writes the results into docs/reference/performance.md and bench/tables.md, and redraws the README's chart
 `
 
 const selectNames = <A extends string>(option: string, text: string, all: ReadonlyArray<A>) => {

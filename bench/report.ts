@@ -126,8 +126,11 @@ const formatTable = (table: Table, { measurements, version }: Results, shapes: R
   return [`### ${table.question}`, lines.join("\n"), caption].join("\n\n").trimEnd()
 }
 
-export const formatTables = (results: Results, shapes: ReadonlyArray<Shape>): string =>
-  Object.values(TABLES).flatMap((table) => formatTable(table, results, shapes) ?? []).join("\n\n")
+export const formatTables = (
+  results: Results,
+  shapes: ReadonlyArray<Shape>,
+  tables: ReadonlyArray<Table> = Object.values(TABLES)
+): string => tables.flatMap((table) => formatTable(table, results, shapes) ?? []).join("\n\n")
 
 const END = "<!-- End of generated text. -->"
 

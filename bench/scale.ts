@@ -5,7 +5,7 @@
  *   --mode share           or consumer
  *   --seconds 30           the window over which CPU time and traffic are measured; it shrinks if time is short
  *   --minutes 10           the time limit; rows that are missing by then are left out
- *   --publish              writes the table into docs/reference/performance.md
+ *   --publish              writes the table into bench/tables.md
  */
 import { execFileSync } from "node:child_process"
 import { readFileSync, writeFileSync } from "node:fs"
@@ -89,7 +89,7 @@ const table = formatSizes(results.toSorted((a, b) => a.partitions - b.partitions
 const text = `${table}\n\n${describeConditions(process.argv.slice(2), COMMAND)}`
 console.log(`\n${text}`)
 if (values.publish) {
-  const page = join(projectRoot, "docs/reference/performance.md")
+  const page = join(projectRoot, "bench/tables.md")
   writeFileSync(page, replaceGenerated(readFileSync(page, "utf8"), text, COMMAND))
 }
 // The test kit's reapers stop whatever still runs after the time limit.

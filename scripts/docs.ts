@@ -14,7 +14,7 @@ writeFileSync(new URL("configuration.md", folder), configurationReference())
 writeFileSync(new URL("../onceover.schema.json", import.meta.url), renderConfigSchema())
 writeFileSync(new URL("findings.md", folder), findingsReference())
 writeFileSync(new URL("metrics.md", folder), metricsReference())
-publishFigures((page) => page)
+publishFigures((pages) => pages)
 
 const rules = new URL("../deploy/prometheus/rules.yaml", import.meta.url)
 writeFileSync(rules, updateAlertCodes(readFileSync(rules, "utf8")))

@@ -1,4 +1,4 @@
-/** Selects the figures of the README's chart from the tables of docs/reference/performance.md, which is their only home. */
+/** Selects the figures of the README's chart from the tables of docs/reference/performance.md and bench/tables.md. */
 import { PROCESS_TABLE } from "../interruptions/tables.ts"
 import { readCell } from "../publishedTables.ts"
 import { TABLES, TITLES } from "../report.ts"

@@ -101,7 +101,7 @@ export const drawChart = (sections: ReadonlyArray<Section>): string => {
   height += MARGIN + 6
   const content = [
     "",
-    "<!-- Generated from docs/reference/performance.md by npm run docs. Do not edit. -->",
+    "<!-- Generated from docs/reference/performance.md and bench/tables.md by npm run docs. Do not edit. -->",
     "<title>onceover compared with MirrorMaker 2</title>",
     STYLE,
     element("rect", { class: "page", width: WIDTH, height, rx: 6 }),

@@ -2,10 +2,10 @@ import { readFileSync } from "node:fs"
 import { assert, describe, it } from "vitest"
 import { readComparison } from "../../bench/chart/comparison.ts"
 import { updateTables } from "../../bench/interruptions/tables.ts"
-import { CHART, PERFORMANCE_PAGE, renderChart } from "../../bench/publish.ts"
+import { CHART, joinPages, readPages, renderChart } from "../../bench/publish.ts"
 import { readCell, replaceCell } from "../../bench/publishedTables.ts"
 
-const page = readFileSync(PERFORMANCE_PAGE, "utf8")
+const page = joinPages(readPages())
 
 describe("the README's chart", () => {
   const OWN_BACKLOG = { table: "throughput", row: "16 KB batches, three replicas", column: "share mode" }

@@ -1,6 +1,7 @@
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert, describe, it } from "vitest"
+import { readPages, replaceComparison } from "../../bench/publish.ts"
 import { formatTables, replaceGenerated, TABLES } from "../../bench/report.ts"
 import type { Column, Measurement } from "../../bench/results.ts"
 import { SHAPES } from "../../bench/shapes.ts"
@@ -85,6 +86,16 @@ describe("publishing", () => {
     assert.notInclude(published, "FIRST")
     assert.isTrue(page.startsWith(before) && page.endsWith(after))
     assert.include(after, "\n## ")
+  })
+
+  it("gives the manual the throughput and the latency, and the other tables to the second page", () => {
+    const measurements = [backlog("share", 130, 4), steady("share", 20, 0.2)]
+    const { further, manual } = replaceComparison(readPages(), { conditions: "CONDITIONS", failures: [], measurements })
+    const listTables = (page: string) =>
+      Object.entries(TABLES).flatMap(([name, { question }]) => page.includes(question) ? [name] : [])
+    assert.deepStrictEqual(listTables(manual), ["throughput", "latency"])
+    assert.deepStrictEqual(listTables(further), ["ownCpu", "memory", "tailLatency"])
+    for (const page of [manual, further]) assert.include(page, "CONDITIONS")
   })
 
   it("rejects a page without the markers", () => {

@@ -86,7 +86,7 @@ const whyNoShareGroup = Effect.fnUntraced(function*(source: Cluster, flow: Resol
     : `Share mode needs the group config ${denied.key}, which the source does not let onceover set.`
 })
 
-/** A broker keeps state for each partition of a share group, even an idle one. docs/reference/performance.md has the cost. */
+/** A broker keeps state for each partition of a share group, even an idle one. bench/tables.md has the cost. */
 const MAX_SHARE_PARTITIONS_PER_BROKER = 2_000
 
 const describeBrokerLoad = (partitions: number, brokers: number): string | null =>
