@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../onceover.schema.json
-# Masks the card number of each order, and adds the customer's tier from a lookup service.
+# Masks every field of an order but its id and total, and adds the customer's tier from a lookup service.
 clusters:
   east:
     bootstrap.servers: east.example.com:9092
@@ -11,9 +11,10 @@ flows:
     target: west
     topics: [orders]
     transforms: [mask, tier]
-    transforms.mask.type: MaskJson
-    transforms.mask.fields: card
-    transforms.mask.replacement: "****"
+    transforms.mask.type: Mask
+    transforms.mask.keep: id, total
+    # The key names the customer, whom the next transform looks up.
+    transforms.mask.key: keep
     transforms.tier.type: module
     transforms.tier.path: ./lookup/addTier.mts
     transforms.tier.params.url: http://127.0.0.1:8099

@@ -31,14 +31,18 @@ describe("the lookup example", () => {
         "transforms.tier.params.url": url
       })
       world.east.append("orders", 0, [
-        { key: "alice", value: `{"card":4111}` },
+        {
+          key: "alice",
+          value: `{"id":1,"card":4111}`,
+          headers: [{ key: Buffer.from("card"), value: Buffer.from("4111") }]
+        },
         { value: "text" },
         { key: "bob", value: "{}" }
       ])
       const topicsBefore = [...world.west.state.topics.keys()]
       const text = renderCheck(yield* checkService(yield* world.config({}), { sample: 2 }))
-      assert.match(text, /orders-0 offset 0\s+before .*key alice\s+value {"card":4111}/)
-      assert.match(text, /after +topic east.orders.*\s+header tier: gold\s+value {"card":"\*{4}"}/)
+      assert.match(text, /orders-0 offset 0\s+before .*key alice\s+header card: 4111\s+value {"id":1,"card":4111}/)
+      assert.match(text, /after +topic east.orders.*\s+header tier: gold\s+value {"id":1}/)
       assert.match(text, /value text\s+after +transform "mask" failed: the value is not valid JSON/)
       assert.notInclude(text, "offset 2")
       assert.deepStrictEqual([...world.west.state.topics.keys()], topicsBefore)
