@@ -3,6 +3,8 @@
  *
  * Counter names end in _total, and other names in their unit. Times are in seconds. As in MirrorMaker 2, the `topic` label is the
  * target topic.
+ *
+ * Metrics are plain numeric fields, so an update needs no lookup by labels.
  */
 
 export type Mode = "share" | "consumer"

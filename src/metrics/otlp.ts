@@ -11,6 +11,8 @@
  * - Prometheus makes the resource attribute service.instance.id its label `instance`, so each process has its own by default.
  *
  * /metrics is served regardless. An unresponsive collector does not affect mirroring; the export is retried after a minute.
+ *
+ * The `@opentelemetry` packages would need a second definition of each metric.
  */
 import { Config, ConfigProvider, Effect, Layer, References, type Scope } from "effect"
 import { FetchHttpClient, HttpClient, type HttpClientError } from "effect/http"

@@ -9,6 +9,10 @@
  * The queue calls `arrange` to find the deliveries that are early, and then `fetchMissing`. An example: the ledger has the offsets up
  * to 99, and this lane gets 200 to 299, so it waits for 100. A probe finds a record there, so the lane fetches no more. Usually another
  * member now commits 100 to 199. If none does in time, the wait is overdue, and the lane fetches and queues those records itself.
+ *
+ * Offsets that compaction has removed are first committed as done, because another member may still hold their old values. A record that
+ * the source has deleted is not written if a later offset of its partition is done. The lane checks that when it deduplicates, and again
+ * before it commits. It logs such offsets, and releases them.
  */
 import { Effect, type Scope, Semaphore } from "effect"
 import { EMPTY, type RangeSet, intersect, rangeSet, subtract, union } from "../util/offsetRanges.ts"

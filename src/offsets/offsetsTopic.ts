@@ -6,6 +6,9 @@
  *   after it.
  * - `compact` loses nothing: the snapshot is acknowledged before the records that it covers are deleted. It works on a
  *   copy of the map, so `read` does not wait for it.
+ *
+ * The map is not part of the ledger, because the ledger's old entries are deleted, and because some flows have no ledger. That costs each
+ * transaction one more partition, and lanes wait while that partition is unavailable.
  */
 import { Effect, type Scope, Semaphore } from "effect"
 import { visibleBatches } from "../kafka/group/fetch/readCommitted.ts"

@@ -11,7 +11,7 @@ export const ACCESS_FINDINGS = {
     remedy: "Grant the same access on the standby",
     acceptableIf: "the principal does not need that access",
     about:
-      "A principal may do something on the primary that it may not do on the standby, so its application would fail after a failover. Run the printed commands in their order, or set `sync.acls: all`."
+      "A principal may do something on the primary that it may not do on the standby, so its application would fail after a failover. Run the printed commands in their order, or set `sync.acls: all`. onceover itself withholds an ALLOW if it cannot copy a DENY that limits it. That happens if the DENY would lock the mirror out, or if its host is a range such as `10.0.0.0/8` and the standby is older than Kafka 4.4. On such a primary, an ACL with a range has no effect, and is not copied."
   },
   "access-narrowed": {
     ...APPLICATION,
@@ -21,7 +21,7 @@ export const ACCESS_FINDINGS = {
     remedy: "Grant the wider access on the standby",
     acceptableIf: "the application uses no new names",
     about:
-      "The primary has an ALLOW on a prefix, or on every group or transactional id. onceover copied it only to the names that exist now, usually because the wider ACL would also grant access to the standby's own resources. An application that uses a new name after the failover is denied. If the wider access is acceptable, run the printed commands."
+      "The primary has an ALLOW on a prefix, or on every group or transactional id. onceover copied it only to the names that exist now, usually because the wider ACL would also grant access to the standby's own resources. An application that uses a new name after the failover is denied. If the wider access is acceptable, run the printed commands. onceover checks an ACL when it creates it, and only against the resources that it may describe."
   },
   "access-too-wide": {
     ...STATE,

@@ -49,7 +49,7 @@ export const CHECK_FINDINGS = {
     ...RUN,
     severity: "note",
     about:
-      "An application's share group has yet to read a backlog, so the flow mirrors those records in [small batches and transactions](guarantees.md#small-batches-for-share-groups). That is slower, and ends with the backlog. If the group will never read the copies, add it to `groups.exclude`, which also ends the sync of its offsets."
+      "An application's share group has yet to read a backlog, so the flow mirrors those records in small batches and transactions. That is slower, and ends with the backlog. If the group will never read the copies, add it to `groups.exclude`, which also ends the sync of its offsets.\n\nA share group locks whole batches, and has 2,000 record locks for each partition by default. A lane therefore merges batches only up to 100 records, and puts at most 900 records into each target partition in one transaction. Larger batches would make workers lose their locks, and a longer run of aborted records could [stall the group](#share-group-stalls). Each process checks for share groups every 30 seconds, and misses those that an ACL hides, so a group [can still meet larger batches](guarantees.md#small-batches-for-share-groups)."
   },
   "advertised-address": {
     ...RUN,
@@ -109,7 +109,7 @@ export const CHECK_FINDINGS = {
     severity: "risk",
     headline: ({ target }) => `access to a topic on "${target}" is wider or narrower than on the source`,
     about:
-      "On [a target that is open by default](mirrored.md#a-target-that-is-open-by-default), more or fewer principals could use a topic of the flow than the source allows. The message says why, and what to do. If the mirror cannot create the ACL that closes a topic, a new copy gets no records, and a flow that would have to create its dead-letter topic does not start. Brokers reveal that `allow.everyone.if.no.acl.found` is set, but not its value, so onceover has to assume `true` if the mirror is a super user. A closed copy therefore opens only while the source denies the mirror something on a topic or the cluster, and otherwise `check` prints the command. A mirror with ALL on every topic and group needs DESCRIBE on the cluster, because it cannot otherwise distinguish its grants from an open cluster."
+      "On [a target that is open by default](mirrored.md#a-target-that-is-open-by-default), more or fewer principals could use a topic of the flow than the source allows. The message says why, and what to do.\n\n**A topic cannot be closed** if the mirror may not create the ACL, or if [its principal](mirrored.md#the-mirrors-principal) is unknown. A new copy then gets no records, and a flow that would have to create its dead-letter topic does not start.\n\n**A topic may be closed without need.** If the mirror may not list the source's ACLs, every topic counts as protected. Brokers reveal that `allow.everyone.if.no.acl.found` is set, but not its value, so a mirror that is a super user assumes `true`. A mirror with ALL on every topic and group needs DESCRIBE on the cluster, to distinguish its grants from an open cluster.\n\n**A topic stays closed** until its sources are proven to be open. Every topic looks open to a super user, so that needs a source that denies the mirror something. Otherwise `check` prints the command that opens the topic. It also stays closed if one of its sources was deleted, another flow writes to it, or you have added an ACL."
   },
   "nothing-to-mirror": {
     ...RUN,
@@ -120,7 +120,7 @@ export const CHECK_FINDINGS = {
     ...RUN,
     severity: "risk",
     about:
-      "MirrorMaker 2's offsets cannot be imported just as they are. The message says what the flow would do instead. If a transform has changed the copies, or without READ on the target topics, onceover cannot compare the records to find where a killed MirrorMaker stopped, and may write duplicates. If MirrorMaker ran with `auto.offset.reset=latest` and has stored no offset, onceover starts the partitions without copies at the time of the earliest copy in any topic. If it recognizes no copy, it refuses to start until you set `topic.start`."
+      "MirrorMaker 2's offsets cannot be imported just as they are. The message says what the flow would do instead. If a transform has changed the copies, or without READ on the target topics, onceover cannot compare the records to find where a killed MirrorMaker stopped, and may write duplicates. If it can compare them and finds no match, it refuses to start. If MirrorMaker ran with `auto.offset.reset=latest` and has stored no offset, onceover starts the partitions without copies at the time of the earliest copy in any topic. If it recognizes no copy, it refuses to start until you set `topic.start`."
   },
   "client-setting": {
     ...RUN,
@@ -158,7 +158,7 @@ export const CHECK_FINDINGS = {
     ...RUN,
     severity: "risk",
     about:
-      "The types of the records that `check` has tried suggest that a masked copy will be hard to use. Either two hashed fields have the same name or value but types whose [hashes do not join](transforms.md#blanks-and-hashes), or a masked field has a named type whose valid values onceover does not know. It stops nothing."
+      "The types of the records that `check` has tried suggest that a masked copy will be hard to use. Either two hashed fields have the same name or value but types whose [hashes do not join](transforms.md#blanks-and-hashes), or a masked field has a named type whose valid values onceover does not know. It stops nothing. The blank of such a type is null if the schema allows that, and otherwise the field's default. If it has neither, or is hashed, it is masked as its underlying type, which its reader may reject."
   },
   "mask-path-unmatched": {
     ...RUN,
@@ -185,7 +185,7 @@ export const CHECK_FINDINGS = {
     ...RUN,
     severity: "problem",
     about:
-      "With `offsets: equal`, the flow could not write a partition's records at their source offsets. If the source topic is compacted, or its producers use transactions, mirror it in another flow, without `offsets: equal`. If another producer has written to the target partition, stop it. Or the source has deleted records before they were mirrored, recreated the topic, or truncated its log. In those cases, and after another producer's write, **the target topic may be [the only copy](mirrored.md#when-the-target-has-the-only-copy) of some records.** To keep it, add the topic to `topics.exclude`. To start over, save those records and delete the target topic. The flow then refills it with what the source has now."
+      "With `offsets: equal`, the flow could not write a partition's records at their source offsets. If the source topic is compacted, or its producers use transactions, mirror it in another flow, without `offsets: equal`. If another producer has written to the target partition, stop it. Or the source has deleted records before they were mirrored, recreated the topic, or truncated its log. In those cases, and after another producer's write, **the target topic may be [the only copy](mirrored.md#when-the-target-has-the-only-copy) of some records.** To keep it, add the topic to `topics.exclude`. To start over, save those records and delete the target topic. The flow then refills it with what the source has now.\n\nonceover detects two cases only after it has written a record at a wrong offset, and blocks the partition until you delete the target topic. Another producer has written less than a second before the flow did. Or a batch has arrived late, for example from a frozen process, and the broker had no state for the flow's producer, because the partition was empty or its [records were old](#producer-id-expires)."
   },
   "producer-id-expires": {
     ...RUN,

@@ -22,7 +22,7 @@ export const FLOW_FINDINGS = {
     headline: () => "a part of the flow could not be checked",
     remedy: "Fix that cause. If the mirror lacks an ACL, check --print-acls prints the grants",
     about:
-      "onceover could not read something that it compares, usually because its principal lacks an ACL. The message says what and why. Grant the ACL, or compare that part yourself. `retire` takes no `--allow`: if it could not check for stranded records or for running processes, it needs `--force`."
+      "onceover could not read something that it compares, usually because its principal lacks an ACL. The message says what and why. Grant the ACL, or compare that part yourself. `retire` takes no `--allow`: if it could not check for stranded records or for running processes, it needs `--force`. That happens if the mirror lacks an ACL, a partition has no leader, or the source is unreachable or was replaced. With `failover.strict: false`, only the check for running processes stops it. A flow with `failover.enabled: false` needs no `--force` for an unreachable cluster."
   },
   "other-flows-not-checked": {
     ...RUN,

@@ -26,7 +26,7 @@ export const GUARD_FINDINGS = {
     headline: ({ is, target, topics }) => `${topics} ${is} not mirrored, because others use the name on "${target}"`,
     remedy: "Mirror the topic under another name with topic.mapping, or add it to topics.exclude",
     about:
-      "Others use the target topic, so the flow leaves the topic out. Mirror it under another name, exclude it, or give it to the flow with `resume --topic TOPIC --pass-over`. The topic then keeps its records. The flow appends its own, and changes the topic's configs, ACLs and group offsets."
+      "Others use the target topic, so the flow leaves the topic out. Mirror it under another name, exclude it, or give it to the flow with `resume --topic TOPIC --pass-over`. The topic then keeps its records. The flow appends its own, and changes the topic's configs, ACLs and group offsets. With `on.target.in.use: continue`, it only appends."
   },
   "target-not-owned": {
     ...RUN,

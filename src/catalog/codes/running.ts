@@ -59,7 +59,7 @@ export const RUNNING_FINDINGS = {
     precedence: 4,
     headline: ({ process }) => `a transform fails on every record in ${process}`,
     about:
-      "A transform has failed on every call since the process loaded it. The process is not ready, which stops a rolling update. Roll the change back, or correct the transform."
+      "A transform has failed on three records, and has never succeeded since the process loaded it. The process is not ready, which stops a rolling update. Roll the change back, or correct the transform. The process stays ready if the transform now also fails in a process where it has worked, or fails temporarily in every process."
   },
   "topic-paused": {
     ...RUNNING,
@@ -92,7 +92,8 @@ export const RUNNING_FINDINGS = {
     severity: "risk",
     follows: [],
     headline: ({ names, source }) => `a transaction stays open on "${source}"${names}`,
-    about: "The flow waits at an open transaction on the source. Check its producer, or abort it."
+    about:
+      "The flow waits at an open transaction on the source. Check its producer, or abort it with `kafka-transactions.sh`. If the transaction is onceover's own, see the log instead."
   },
   "padding-pending": {
     ...RUNNING,
@@ -146,6 +147,7 @@ export const RUNNING_FINDINGS = {
   "broker-limit": {
     ...RUNNING,
     severity: "note",
-    about: "A quota or a limit on the size of requests slows the flow. The message says what to raise."
+    about:
+      "A quota or a limit on the size of requests slows the flow. The message says what to raise. The flow adapts to the limit by itself. Its estimate of a quota assumes Kafka's default `quota.window.*` configs."
   }
 } as const satisfies FindingDefinitions

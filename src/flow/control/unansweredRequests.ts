@@ -7,6 +7,8 @@
  *
  * A request is stored before it is sent, because its process may be killed. If every attempt gets a response, the record is
  * deleted at once. Otherwise the leader deletes it after the first sync that began too late to miss the request's effect.
+ *
+ * `promote --force` waits only for what it can repair: a deleted ACL, a write block, or the timestamp type.
  */
 import { Clock, Effect, Schema } from "effect"
 import { poll } from "../../kafka/wire/poll.ts"

@@ -1,4 +1,11 @@
-/** The control records of operators' commands. Only the views in this folder read and write them. */
+/**
+ * The control records of operators' commands. Only the views in this folder read and write them.
+ *
+ * Commands are ordered, and each gets the next version. `promote` stores its findings, and then one record with its version and all its
+ * changes: a pause, and a promotion for each topic. That record decides between competing commands. Each process confirms it. `promote`
+ * then fences the lanes, and stores a cut with that version for each pair of source and target topic. `resume` deletes the promotion but
+ * keeps the cut, so a cut is current only while the two versions match.
+ */
 import { Schema } from "effect"
 import type { RangeSet } from "../../util/offsetRanges.ts"
 import { json, Text, OnePart, TwoParts, FourParts, Flag, Offsets, KnownOffsets, Ranges } from "../control/fields.ts"

@@ -1,6 +1,8 @@
 /**
  * The ordered list of what a flow does to the clusters, once nothing in refusals.ts has refused it. `run` takes the steps
  * (layers.ts) and its leader repeats their tasks (leaderTasks.ts). `check` reports their plans (commands/session/preview).
+ *
+ * The group sync and the emitted topics have only their plans here, because their tasks need the offset map (offsetTasks.ts).
  */
 import { Effect } from "effect"
 import { correctInternalTopics } from "../../checks/guards/internalTopics.ts"

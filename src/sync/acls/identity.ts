@@ -1,4 +1,12 @@
-/** Who the mirror is on a cluster. `identifyMirror` answers for one client, and the lists only collect its answers. Pure. */
+/**
+ * Who the mirror is on a cluster. `identifyMirror` answers for one client, and the lists only collect its answers. Pure.
+ *
+ * - If the probe finds the mirror's principal, the flow closes topics for it, and creates no DENY that locks it out.
+ * - If no ACL applies to the mirror, as for a super user, the flow may block every principal but the one that its login names.
+ * - Otherwise the flow blocks only the principals that the probe has ruled out, and closes nothing.
+ *
+ * While the probe fails, the flow creates no DENY, and no ALLOW that one would limit.
+ */
 import { type ClientRole, findLogin, type MirrorLogin } from "../../config/clients.ts"
 import { isSameCluster } from "../../config/sameCluster.ts"
 import type { ResolvedConfig, ResolvedFlow } from "../../config/types.ts"

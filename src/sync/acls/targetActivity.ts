@@ -1,6 +1,11 @@
 /**
  * Reads the evidence that applications on the target depend on an ACL that is not on one topic. Flows that write to one target
  * share its ACLs, and the first to copy one has its record, so the other flows' promotions count too.
+ *
+ * They depend on an ACL that covers a promoted topic or another team's topic, or a group or transactional id that such a topic's
+ * applications use. Unless a flow has promoted the application's topics, the ACL of its group or transactional id stays only while that is
+ * in use on the target. A group needs members, or offsets in a topic that is no standby. A transactional id is in use while the brokers
+ * list it, which by default is for seven idle days.
  */
 import { Effect } from "effect"
 import { fetchOffsetsOfGroups } from "../../kafka/admin/groupOffsets.ts"

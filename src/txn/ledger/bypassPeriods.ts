@@ -10,6 +10,10 @@
  *
  * A process reads the ledger to its end before and after it queries the group, to verify that no other process changed the period
  * meanwhile. Records archived during the period count as done, because they cannot be distinguished from mirrored ones.
+ *
+ * If the flow has no ledger yet, a process without it checks for one every two seconds, and writes AWAY once it exists. A process that
+ * creates the ledger while the flow's group has members writes AWAY on their behalf at once. Offsets that the offset map lacks never
+ * count as the group's progress, so the ledger's repair mirrors those that are left when the period ends.
  */
 import { Effect } from "effect"
 import { pluralize } from "../../util/plural.ts"

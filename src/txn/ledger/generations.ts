@@ -1,6 +1,16 @@
 /**
  * A replay begins a new generation of a source partition's slot (rule R16). The REPLAY entry also fences the previous
  * generation: a reader that was open before it fails when it reads the entry (reader.ts), and that stops its lanes.
+ *
+ * - Each entry names its generation. Readers and snapshots keep only a slot's newest one.
+ * - A process writes entries for the generations that were the newest when it opened the ledger (R2). A lane whose entry comes after
+ *   the REPLAY entry reads that in time (R5), and so does not commit in the old generation.
+ * - A transaction whose entry comes earlier may still commit. onceover waits for it to end, or fences its producer (R3). Only then
+ *   does it reset the offsets of the flow's group, and let the lanes run.
+ * - Before a lane accepts records without writing them, it reads the ledger to its end. Otherwise it could take the replayed offsets
+ *   for done, and skip them.
+ * - In a bypass period (R13), the REPLAY entry also removes the slot's offsets from the progress that the AWAY entry holds. Records
+ *   that are replayed during the period then become done when it ends.
  */
 import { Effect } from "effect"
 import { rangeSet } from "../../util/offsetRanges.ts"

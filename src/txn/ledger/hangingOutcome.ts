@@ -1,4 +1,10 @@
-/** Determines the outcome of a hanging transaction that another process ran (ledger rule R14). No I/O. */
+/**
+ * Determines the outcome of a hanging transaction that another process ran (ledger rule R14). No I/O.
+ *
+ * The outcome comes from the transaction's marker in the ledger, or from the coordinator until an InitProducerId erases it there. Under
+ * version 1, neither counts, because either may belong to another transaction. A transaction has aborted if a ledger that was read from
+ * its first record has no entry for it.
+ */
 import type { CoordinatorDecision } from "./hanging.ts"
 import type { LedgerState } from "./ledgerState.ts"
 import type { TransactionIdentity } from "./rules.ts"

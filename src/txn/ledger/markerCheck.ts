@@ -6,6 +6,13 @@
  * - The last stable offset is past the transaction's records. This is the usual case, and costs one request per leader.
  * - The coordinator has no markers in flight, and after that the leader has nothing open. The order matters: a marker that only
  *   the leader has can be lost with the leader. A transaction that is still open then is hanging, and gets its outcome's marker.
+ *
+ * After a recovery (R8), the lane does not know which partitions were written earlier under its transactional id, so it checks each
+ * before its first write there. It also checks when it has been idle for a second or two, so that a hanging transaction does not keep
+ * blocking consumers. An idle lane only logs an unknown outcome, and stops when it begins its next transaction.
+ *
+ * A marker that the broker has not confirmed is sent again. The first request may still arrive, and would end a new transaction that has
+ * the marker's epoch, so the producer gets a new epoch before it writes again.
  */
 import { Effect, Semaphore } from "effect"
 import type { Cluster } from "../../kafka/wire/cluster.ts"

@@ -2,6 +2,15 @@
  * Queries which source offsets the ledger records as mirrored ("done"). In consumer mode these determine a partition's
  * position, and the group's committed offsets only serve lag tools (rule R10). Repair of archived records (R12) uses the same
  * queries.
+ *
+ * A lane starts at the group's committed offset instead in these cases, and logs any other difference between the two:
+ *
+ * - The group was reset to before the lowest done offset. The lane then mirrors those older records too.
+ * - A bypass period (R13) is open, so the ledger is incomplete.
+ * - The commit has the flag that a process without the ledger sets at its shutdown. The lane records the earlier offsets as done.
+ *
+ * If neither the ledger nor the group has a position, the lane starts at the flow's start offset (R12). In share mode, the broker decides
+ * where a group starts, so under `auto.offset.reset: latest` onceover sets the group's offsets before any lane joins.
  */
 import { Effect } from "effect"
 import { type RangeSet } from "../../util/offsetRanges.ts"

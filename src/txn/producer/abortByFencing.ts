@@ -8,6 +8,12 @@
  *
  * The coordinator aborts an open transaction whichever epoch InitProducerId names, so a fenced producer would abort that of its
  * successor. The producer therefore first repeats an AddPartitionsToTxn, which changes nothing, and is rejected after a fencing.
+ *
+ * The other late requests are harmless:
+ *
+ * - A Produce that was retried successfully is rejected for its epoch or its sequence number, or is recognized as a duplicate.
+ * - AddPartitionsToTxn and EndTxn concern only their own transaction, because a new epoch precedes the next one (R8, R17).
+ * - InitProducerId can fence the lane, which then writes the records again (R9).
  */
 import { Effect } from "effect"
 import type { TopicPartition } from "../../kafka/wire/partitionName.ts"

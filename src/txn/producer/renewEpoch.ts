@@ -6,6 +6,12 @@
  * The coordinator aborts an open transaction before it compares the epochs, and brokers before Kafka 2.5 compare nothing. So the
  * request is sent only just after an EndTxn has succeeded, which proves that the producer still has the id. Repeating the last
  * EndTxn changes nothing on the coordinator, and succeeds once the markers are written.
+ *
+ * A successor's transaction is still aborted if it begins between that proof and the arrival of the request. Before Kafka 2.5, its
+ * InitProducerId alone is enough for that. The successor then writes the records again, and nothing is lost or duplicated.
+ *
+ * A producer renews its epoch while the lane's other producer has its turn (R9). That erases the last outcome on the coordinator, so
+ * under transaction version 2, the lane first tries for up to five seconds to verify that the transaction has ended everywhere (R14).
  */
 import { Effect } from "effect"
 import { initProducerId } from "../../kafka/wire/messages/initProducerId.ts"

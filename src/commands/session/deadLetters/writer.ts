@@ -4,6 +4,9 @@
  *
  * `promote` stores a topic's state, and then fences the flow's transactional ids. The writer reads that state after its
  * InitProducerId, so it either stops or is fenced.
+ *
+ * Its transactional ids start with `onceover.FLOW-0.dead-letters-`. The generation in its slots is the one in which the record was
+ * dead-lettered.
  */
 import { Effect } from "effect"
 import { targetSettings } from "../../../config/clients.ts"
