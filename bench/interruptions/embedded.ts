@@ -139,9 +139,9 @@ export const measureEmbeddedLinkEvents = async (options: InterruptionOptions, re
         return embeddedStage(
           stage,
           Effect.fnUntraced(function*(clusters) {
-            const world = yield* World.open(setup, clusters)
+            const world = yield* World.open(setup, seed, clusters)
             yield* world.clients.east.createTopic(TOPIC, PARTITIONS.length, {})
-            yield* applyFirstFile(world)
+            yield* applyFirstFile(world, "recovery")
             for (const host of HOSTS) yield* world.startService(host)
             yield* Effect.sleep(START_MS + START_ROUND_TRIPS * options.roundTripMs)
             const probe = new EmbeddedProbe(world)

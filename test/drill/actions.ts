@@ -1,7 +1,7 @@
 /** Carries out the steps of a history. */
 import { Effect } from "effect"
 import * as apps from "./applications.ts"
-import { deleteInstances, forceOverInstances, runOnPrimary, runOnStandby } from "./bothSites.ts"
+import { deleteInstances, forceOverInstances, rewindInstances, runOnPrimary, runOnStandby } from "./bothSites.ts"
 import { translateCheckpoint } from "./checkpoints.ts"
 import type { Group } from "./client.ts"
 import { listBrokers } from "./clusters.ts"
@@ -15,6 +15,7 @@ import type { Oracle } from "./oracle/oracle.ts"
 import { KILLED } from "./process.ts"
 import { finishReversal, heal, stopFaults, stopService } from "./recovery.ts"
 import { rehearse } from "./rehearsals.ts"
+import { retire } from "./retirement.ts"
 import { roundTrip } from "./roundTrip.ts"
 import { EDITS } from "./setup.ts"
 import { isOrdinary } from "./standby/account.ts"
@@ -197,6 +198,8 @@ const replaceBroker = (world: World, { broker, side }: StepOf<"replaceBroker">):
 type Action<Kind extends Step["do"]> = (world: World, step: StepOf<Kind>) => Effect.Effect<unknown> | void
 
 const ACTIONS: { readonly [Kind in Step["do"]]: Action<Kind> } = {
+  changeSite: (world, step) => world.site.change(step),
+
   wait: (_, { ms }) => Effect.sleep(ms),
   fill,
   produce: (world, step) => onLog(world, step, (oracle, log) => apps.produce(world, oracle, log, step)),
@@ -210,6 +213,7 @@ const ACTIONS: { readonly [Kind in Step["do"]]: Action<Kind> } = {
   runOnStandby,
   runOnPrimary,
   deleteInstances,
+  rewindInstances,
   forceOverInstances,
   roundTrip,
 
@@ -218,6 +222,7 @@ const ACTIONS: { readonly [Kind in Step["do"]]: Action<Kind> } = {
   toggle,
   rehearse: (world, step) => onLog(world, step, (oracle, _, group) => rehearse(world, oracle, group)),
   verify,
+  retire,
   // The operator repeats the command until its outcome is known.
   reverse: (world, { steps, stranded }) => Effect.andThen(runSteps(world, steps), finishReversal(world, stranded)),
   reload,

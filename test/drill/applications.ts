@@ -40,7 +40,7 @@ export const produce = Effect.fnUntraced(function*(world: World, oracle: Oracle,
   const headers = batch.copiesHeaders === true ? log.entries.at(-1)?.headers ?? [] : []
   const messages = Array.from({ length: batch.count }, () => `${log.side[0]}${world.next()}`).map((value) => ({
     value,
-    secret: makeSecret(oracle, value),
+    secret: makeSecret(world, log.side, value),
     headers,
     aheadMs: isPoison ? POISON_AHEAD_MS : 0
   }))

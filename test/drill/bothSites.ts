@@ -1,10 +1,13 @@
 /** Invariant 28 for applications that run at both sites under one group id: the standby's instance skips no record. */
 import { Clock, Effect } from "effect"
+import { toCallWords } from "../../src/flow/findings/commandText.ts"
 import { produce } from "./applications.ts"
 import type { Group } from "./client.ts"
 import { followForcedReport } from "./forcedRemedies.ts"
 import { runCommand } from "./operator.ts"
+import type { Oracle } from "./oracle/oracle.ts"
 import { listValues } from "./oracle/violation.ts"
+import { FILE, findWorkersKind } from "./setup.ts"
 import { HEALING_MS, POLL_MS } from "./standby/healing.ts"
 import { describeVerdict, isMirrored, readStatements, saysReady, type Statement } from "./standby/status.ts"
 import type { StepOf } from "./steps.ts"
@@ -29,7 +32,7 @@ const SYNC_TIMEOUT_MS = 90_000
 
 const toGroup = ({ clusters, setup }: World, kind: InstanceKind): Group => ({
   name: `${clusters.prefix}indexer-${kind}`,
-  kind: kind === "share" && (setup.oldClusters ?? []).length === 0 ? "share" : "consumer"
+  kind: kind === "share" ? findWorkersKind(setup) : "consumer"
 })
 
 export const readOffset = (world: World, group: Group, { partition, side, topic }: Log) =>
@@ -59,12 +62,26 @@ const awaitPass = Effect.fnUntraced(function*(world: World, { name }: Group) {
   return false
 })
 
+/** With a flow each way, each instance also reads the records that are written on west. This returns their flow, if it has started. */
+const findFlowBack = ({ oracles: [, back], setup }: World): Oracle | undefined =>
+  setup.layout === "two-way" && isMirrored(back!) ? back : undefined
+
+const readOtherSite = Effect.fnUntraced(function*(world: World, kind: InstanceKind) {
+  const [log, group] = [findFlowBack(world)?.targets[0], toGroup(world, kind)]
+  if (log === undefined) return
+  // Nothing shows that an instance has committed the offset that it had.
+  const isVisible = (yield* readOffset(world, group, log)) !== log.next
+  const offset = yield* runInstance(world, kind, log)
+  if (isVisible) world.primaryInstances.set(kind, { group, log, offset, sinceMs: yield* Clock.currentTimeMillis })
+})
+
 export const runOnPrimary = Effect.fnUntraced(function*(world: World, { kind }: Pick<StepOf<"runOnPrimary">, "kind">) {
   const oracle = world.oracles[0]!
   if (!isMirrored(oracle) || world.down.has(oracle.route.source)) return
   yield* produce(world, oracle, oracle.sources[0]!, { count: 3 })
   yield* world.observe
   yield* runInstance(world, kind, oracle.sources[0]!)
+  yield* readOtherSite(world, kind)
 })
 
 /**
@@ -89,6 +106,12 @@ export const runOnStandby = Effect.fnUntraced(function*(world: World, step: Step
   const sinceMs = earlier?.sinceMs ?? (yield* Clock.currentTimeMillis)
   world.standbyInstances.set(kind, { group, log, offset, sinceMs })
   if (isUnknown || isFirst !== true) yield* runOnPrimary(world, { kind })
+  const back = findFlowBack(world)
+  if (back !== undefined) {
+    yield* produce(world, back, back.sources[0]!, { count: 3 })
+    yield* world.observe
+    yield* runInstance(world, kind, back.sources[0]!)
+  }
   yield* awaitPass(world, group)
 })
 
@@ -106,6 +129,18 @@ export const deleteInstances = Effect.fnUntraced(function*(world: World) {
       if (world.liveServices.length === 0) yield* world.startService("p1")
       yield* Effect.sleep(POLL_MS)
     }
+  }
+})
+
+/** The instances were tests, so the operator runs the printed commands that give their groups the translated offsets. */
+export const rewindInstances = Effect.fnUntraced(function*(world: World) {
+  const statement = (yield* readStatements(world)).find(({ oracles }) => oracles.includes(world.oracles[0]!))
+  for (const [kind, { group }] of world.standbyInstances) {
+    const command = statement?.flow.failover?.findings.filter(({ subject }) => subject.name === group.name)
+      .flatMap(({ remedies }) => remedies).find((remedy) => remedy.command?.includes("--rewind"))?.command
+    if (command === undefined) continue
+    world.standbyInstances.delete(kind)
+    yield* runCommand(world, toCallWords(command, FILE))
   }
 })
 
@@ -149,6 +184,13 @@ export const judgeInstances = Effect.fnUntraced(function*(world: World, statemen
       const detail = `${describeVerdict(statement)}: ${name}`
       world.fail({ invariant: 11, rule: "a group that runs at one site is left alone", detail })
     }
+  }
+  // A promotion hands the groups over, after which the flow back syncs them.
+  for (const { group, log, offset } of world.hasMoved ? [] : world.primaryInstances.values()) {
+    const found = yield* readOffset(world, group, log)
+    if (found === offset) continue
+    const detail = `${group.name} in ${log}, from ${offset} to ${found}`
+    world.fail({ invariant: 36, rule: "the primary's own instance was moved", detail })
   }
   for (const { group, log, offset, sinceMs } of world.standbyInstances.values()) {
     const found = yield* readOffset(world, group, log)

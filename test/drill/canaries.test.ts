@@ -6,8 +6,10 @@ import { readSource } from "./hooks.ts"
 import { listScripts } from "./scripts.ts"
 
 it.each(Object.entries(CANARIES))("the canary %s changes the source, and has its script", (_, canary) => {
-  const source = readSource(canary)
-  assert.notStrictEqual(source.replace(canary.find, canary.replace), source)
+  for (const patch of [canary, ...canary.more ?? []]) {
+    const source = readSource(patch)
+    assert.notStrictEqual(source.replace(patch.find, patch.replace), source)
+  }
   assert.include(listScripts(), canary.script)
 })
 

@@ -9,6 +9,8 @@ export interface Canary extends Patch {
   readonly invariant: Violation["invariant"]
   /** A history in histories/ that passes without the bug. */
   readonly script: string
+  /** Further changes, if the product has several guards against the bug. */
+  readonly more?: ReadonlyArray<Patch>
 }
 
 const EARLY_OFFSETS: Patch = {
@@ -297,7 +299,7 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
     script: "accepted-finding"
   },
   "passes-a-masked-field": {
-    invariant: 6,
+    invariant: 33,
     file: "mirror/transforms/maskJson.ts",
     find: /maskValue\(record, record\.value\)/,
     replace: "record.value",
@@ -484,5 +486,68 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
     find: /timeoutOption\(probe, REACH_TIMEOUT_MS \+ setupMs\)/,
     replace: "timeoutOption(probeOnNewConnection(client, node), REACH_TIMEOUT_MS)",
     script: "return-over-a-distant-link"
+  },
+  "passes-a-gap-beside-a-module": {
+    invariant: 32,
+    file: "progress/gaps/gapPolicy.ts",
+    find: /gaps\.length === 0/,
+    replace: "$& || this.#options.flow.transforms.length > 0",
+    script: "loss-beside-a-module"
+  },
+  "passes-an-unnamed-topic": {
+    invariant: 33,
+    file: "topics/unmaskedTopics.ts",
+    find: /isUnnamed\(flow, topic\)/,
+    replace: "false",
+    more: [{ file: "mirror/transforms/closedChain.ts", find: /isNamed \? null/, replace: "true ? null" }],
+    script: "changes-of-a-masked-site"
+  },
+  "hashes-with-any-secret": {
+    invariant: 34,
+    file: "checks/guards/keyMaskSwitch.ts",
+    find: /flow\.reverses !== undefined \|\|/,
+    replace: "true ||",
+    script: "changes-of-a-masked-site"
+  },
+  "watches-no-hashed-tombstone": {
+    invariant: 34,
+    file: "sync/configs/keyRelation.ts",
+    find: /!mayDeriveKeys\(flow, topic\)/,
+    replace: "true",
+    script: "downtime-of-a-masked-site"
+  },
+  "blanks-a-timestamp-as-text": {
+    invariant: 35,
+    file: "mirror/transforms/fields/namedTypes.ts",
+    find: /,\s+ZonedTimestamp: TIMESTAMP/,
+    replace: "",
+    script: "changes-of-a-masked-site"
+  },
+  "takes-connect-for-the-mirror": {
+    invariant: 36,
+    file: "sync/acls/writeBlocks.ts",
+    find: /listWritingMirrors\(acls\)/,
+    replace: "[...$&, ...acls.some((acl) => mirror.has(acl.principal)) ? [] : " +
+      `acls.filter((acl) => acl.resourceName === "kafka-cluster").map((acl) => acl.principal)]`,
+    script: "wide-acls-beside-a-super-user"
+  },
+  "takes-a-repair-for-a-move": {
+    invariant: 36,
+    file: "commands/session/offsets/openOffsets.ts",
+    find: /return offsets\.map\(\(offset\) => toRow/,
+    replace: `if (commit && only !== null && as === undefined) {
+      const { planHandOver } = yield* Effect.promise(() => import("../../../flow/state/groups.ts"))
+      const { controlLog } = opened.synced
+      yield* controlLog.write(planHandOver(controlLog.cached(), only, { command: "a repair", isLocal: false }))
+    }
+    $&`,
+    script: "repair-in-a-two-way-mirror"
+  },
+  "retires-without-a-check": {
+    invariant: 36,
+    file: "commands/operate/retire.ts",
+    find: /unchecked\.map\(judge\(mayStop\)\)/,
+    replace: "unchecked.map(judge(false))",
+    script: "retire-without-a-grant"
   }
 }

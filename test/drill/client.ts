@@ -143,7 +143,7 @@ export class Client {
 
   createTopic(name: string, numPartitions: number, settings: Readonly<Record<string, string>>) {
     const configs = Object.entries(settings).map(([name, value]) => ({ name, value }))
-    const topics = [{ name, numPartitions, replicationFactor: 1, assignments: [], configs }]
+    const topics = [{ name, numPartitions, replicationFactor: -1, assignments: [], configs }]
     return this.#call(ANY, createTopics, 7, { topics })
   }
 

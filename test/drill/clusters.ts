@@ -6,17 +6,17 @@ import { PROBE } from "../../src/kafka/wire/client/connectionKeys.ts"
 import { createPartitions } from "../../src/kafka/wire/messages/createPartitions.ts"
 import { createTopics } from "../../src/kafka/wire/messages/createTopics.ts"
 import { showHostPort } from "../../src/kafka/wire/settings.ts"
-import { type EmbeddedAcls, installAcls } from "../kit/embedded/acls.ts"
+import type { EmbeddedAcls } from "../kit/embedded/acls.ts"
 import { denyTopics } from "../kit/embedded/denyTopics.ts"
 import { type Embedded, makeEmbedded } from "../kit/embedded/embedded.ts"
 import { editResponses } from "../kit/embedded/intercept.ts"
-import { makeEmbeddedPool } from "../kit/embedded/link.ts"
 import { abortedBetween, lastStableOffset, type Log } from "../kit/embedded/model/partitionLog.ts"
 import type { ClusterState } from "../kit/embedded/model/state.ts"
-import { removeConsumerProtocol, removeShareGroups } from "../kit/embedded/oldKafka.ts"
 import { Dice } from "../simulation/dice.ts"
 import { Gate, Loop } from "../simulation/loop.ts"
 import { applyBudgets, type Budgets } from "./budgets.ts"
+import { countBrokers, Security } from "./site/security.ts"
+import { findProfile, readSite, type StoredSite } from "./site/table.ts"
 
 export const SIDES = ["east", "west"] as const
 export type Side = typeof SIDES[number]
@@ -29,6 +29,7 @@ export interface Reachable {
 
 export interface EmbeddedCluster extends Embedded {
   readonly bootstrap: string
+  readonly security: Security
   readonly acls: EmbeddedAcls
   readonly openPool: typeof makeBrokerPool
 }
@@ -38,7 +39,7 @@ export interface Clusters {
   /** Starts the name of every topic, group and flow. */
   readonly prefix: string
   readonly openPool: (side: Side) => typeof makeBrokerPool
-  /** The embedded clusters store ACLs, but do not enforce them. The real brokers have no authorizer. */
+  /** The real brokers have no authorizer. */
   readonly acls?: Readonly<Record<Side, EmbeddedAcls>>
   /** Runs the log cleaner on a topic's first partition. Real brokers choose their own time. */
   readonly compact?: (side: Side, topic: string) => void
@@ -55,9 +56,9 @@ export const listBrokers = ({ bootstrap }: Reachable, side: string): ReadonlyArr
 /** Real brokers ignore these, because several histories share them and this process. */
 export interface StageOptions {
   readonly seed: number
-  /** As in Kafka 3, these have neither share groups nor the consumer protocol of KIP-848. */
-  readonly oldClusters?: ReadonlyArray<Side>
-  /** In each cluster. The default is 1. */
+  /** The values in which the site differs from the plain one. */
+  readonly site?: Partial<StoredSite>
+  /** In each cluster, unless a hosted service has more. The default is 1. */
   readonly brokers?: number
   readonly budgets?: Budgets
   /** The groups have Kafka's session timeouts and heartbeat intervals, in place of short ones. */
@@ -100,13 +101,16 @@ const spreadLeaders = ({ brokers, topics }: ClusterState, seed: number, placed: 
 export const makeCluster = Effect.fnUntraced(
   function*(
     side: string,
-    { acceptsLateWrites = false, brokers = 1, hasDefaultTimeouts, seed }: StageOptions
+    options: StageOptions
   ): Effect.fn.Return<EmbeddedCluster, never, Scope.Scope> {
+    const { acceptsLateWrites = false, hasDefaultTimeouts, seed } = options
+    const site = readSite(options)
+    const profiles = [findProfile(site, side === "west" ? side : "east") ?? []].flat()
     const dice = new Dice(seed, side)
     const embedded = yield* makeEmbedded({
       clusterId: `${side}-cluster-000000000`,
       seed: dice.int(1, 1e9),
-      brokers,
+      brokers: countBrokers(profiles, options.brokers),
       kip848: true,
       ...acceptsLateWrites && { transactionVersion: 1 },
       markerDelayMs: () => dice.int(1, 10)
@@ -129,11 +133,13 @@ export const makeCluster = Effect.fnUntraced(
       requestMs: purpose === PROBE ? 2 : dice.int(1, 4),
       responseMs: 0
     }))
+    const security = new Security(embedded, site, side === "west", profiles)
     return {
       ...embedded,
       bootstrap: [...embedded.state.brokers.values()].map(showHostPort).join(),
-      acls: installAcls(embedded),
-      openPool: (config) => makeEmbeddedPool(embedded.driver, config.clientId, config)
+      security,
+      acls: security.acls,
+      openPool: (config, readSecurity) => embedded.makePool(config, readSecurity)
     }
   }
 )
@@ -207,10 +213,6 @@ export const embeddedStage: Stage = (options, work) => {
   applyBudgets(options.budgets ?? {})
   const staged = Effect.gen(function*() {
     const embedded = { east: yield* makeCluster("east", options), west: yield* makeCluster("west", options) }
-    for (const side of options.oldClusters ?? []) {
-      removeShareGroups(embedded[side])
-      removeConsumerProtocol(embedded[side])
-    }
     return yield* work({
       bootstrap: { east: embedded.east.bootstrap, west: embedded.west.bootstrap },
       embedded,

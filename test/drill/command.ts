@@ -46,7 +46,7 @@ const withStage = async <A>(isReal: boolean, work: (stage: Stage) => Promise<A>)
 
 /** The canaries that can share a process. */
 export const listSwitchable = (): ReadonlyArray<string> =>
-  Object.keys(CANARIES).filter((name) => isSwitchable(CANARIES[name]!))
+  Object.keys(CANARIES).filter((name) => CANARIES[name]!.more === undefined && isSwitchable(CANARIES[name]!))
 
 /** Runs the script of each canary, all in this process. Returns 0 if the drill detects them all. */
 const runCanaries = async (names: ReadonlyArray<string>, print: (text: string) => void): Promise<number> => {
@@ -92,11 +92,14 @@ export const drillCommand = async (args: ReadonlyArray<string>, print: (text: st
     return 2
   }
   if (canaries.length > 1) return runCanaries(canaries, print)
-  installHooks([...canary === undefined ? [] : [canary], ...BUDGET_PATCHES])
-  const { drawHistory, runHistory, shrink } = await import("./history.ts")
+  installHooks([...canary === undefined ? [] : [canary, ...canary.more ?? []], ...BUDGET_PATCHES])
+  const { drawHistory, ON_REAL_BROKERS, runHistory, shrink } = await import("./history.ts")
   const histories = new Map(
     scripts?.map((name) => [basename(name, ".json"), readScript(name)]) ??
-      Array.from({ length: count }, (_, n) => [`${first + n}`, drawHistory(first + n, values.theme)])
+      Array.from(
+        { length: count },
+        (_, n) => [`${first + n}`, drawHistory(first + n, values.theme, isReal ? ON_REAL_BROKERS : {})]
+      )
   )
   let runs = 0
   const failures = new Map<string, Array<string>>()

@@ -298,12 +298,16 @@ const THEMED_DRAWS: Readonly<Record<string, Draw>> = {
     { do: "watch", ms: 12_000 }
   ],
   deleteInstances: () => ({ do: "deleteInstances" }),
+  rewindInstances: () => ({ do: "rewindInstances" }),
   forceOverInstances: () => ({ do: "forceOverInstances" }),
   /** A failover that the operator calls off before any client has moved. */
   falseAlarm: () => ["promote --force", "resume"].map((line): Step => ({ do: "onceover", line })),
   roundTrip: (dice) => ({ do: "roundTrip", isForced: dice.chance(0.5), translatesBack: dice.chance(0.5) }),
   plan: () => ({ do: "onceover", line: "plan" }),
   emptyTarget: (dice) => ({ do: "retention", end: "target", fraction: 1, ...drawLog(dice) }),
+  /** The operator is done with the flow, often while the faults of a failover last. */
+  retire: () => ({ do: "retire" }),
+  revoke: (dice) => ({ do: "revoke", topic: drawTopic(dice) }),
   verify: () => ({ do: "verify" }),
   verifyOnce: command((dice) => ({ line: "verify --incremental", ...drawScope(dice, 0.35) }), [
     "verifyOnce",

@@ -10,10 +10,11 @@ const OUT = "/etc/onceover/first.yaml"
 const DRAWN = new Set(["name", "source", "target", "topics", "group.id", "replication.policy"])
 
 /** The setup's own settings replace those of `init`, as an operator's edits do. */
-export const applyFirstFile = Effect.fnUntraced(function*(world: World) {
+export const applyFirstFile = Effect.fnUntraced(function*(world: World, purpose: string) {
   const { east, west } = world.clusters.bootstrap
   const mode = world.settings["offsets"] === "equal" ? ["--offsets", "equal"] : []
-  const args = ["init", "--source", east, "--target", west, "--for", "recovery", "--out", OUT, ...mode]
+  const logins = [...world.site.passLogin("source", "east"), ...world.site.passLogin("target", "west")]
+  const args = ["init", "--source", east, "--target", west, "--for", purpose, "--out", OUT, ...mode, ...logins]
   const process = new Process(world, "init", args)
   yield* process.start
   if ((yield* Deferred.await(process.exited)) !== 0) return yield* Effect.die(new Error(process.lines.join("\n")))

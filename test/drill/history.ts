@@ -11,17 +11,18 @@ import { drawHealthy, simplifyHealthyScene } from "./healthy/draws.ts"
 import { type HealthyHistory, runHealthy } from "./healthy/run.ts"
 import { drawInjured } from "./injured/draws.ts"
 import { type InjuredHistory, runInjured } from "./injured/run.ts"
-import { addMask, judgeSecrecy } from "./masks.ts"
 import { drawNeighbors, simplifyScene } from "./neighbors/draws.ts"
 import { type NeighborHistory, runNeighbors } from "./neighbors/run.ts"
 import type { Violation } from "./oracle/violation.ts"
 import { recover } from "./recovery.ts"
-import { drawMinimalFile, drawOldClusters, drawSetup, isReversible, type Setup, simplifySetup } from "./setup.ts"
-import { ACCEPTED } from "./standby/acceptance.ts"
+import { drawSetup, isReversible, type Setup, simplifySetup } from "./setup.ts"
+import { drawSite, type Needs } from "./site/draw.ts"
+import { insertSiteSteps, SITE_CHANGES } from "./site/steps.ts"
+import { findPurpose, readSite } from "./site/table.ts"
+import { judgeDeletedKeys } from "./siteChanges.ts"
 import { simplifyStep, type Step } from "./steps.ts"
-import { BOTH_SITES, CAUSES, FAILBACK, GRANTS, HEALTHY, INJURED, NEIGHBORS, THEMES } from "./themes.ts"
+import { CAUSES, HEALTHY, INJURED, listNeeds, NEIGHBORS, THEMES } from "./themes.ts"
 import type { Line } from "./transcript.ts"
-import { drawUnchangingModule } from "./unchangingModule.ts"
 import { World } from "./world.ts"
 
 export interface Script<S, T> {
@@ -60,66 +61,59 @@ const drawPrologue = (dice: Dice, { layout }: Setup): ReadonlyArray<Step> => {
   return [fill(0), ...dice.chance(layout === "one-flow" ? 0.7 : 0.95) ? [fill(1)] : [], launch]
 }
 
-/** With dice of their own, these settings change no other draw. */
-const drawLaterSettings = (seed: number, { settings }: Setup): Setup["settings"] => {
-  const dice = new Dice(seed, "settings")
-  const accepting = { ...settings, ...dice.chance(0.3) && ACCEPTED }
-  return "transforms" in settings && dice.chance(0.6) ? addMask(dice, accepting) : accepting
+/** Real brokers are those of Kafka 4, without an authorizer. */
+export const ON_REAL_BROKERS: Needs = {
+  only: { access: ["none"], login: ["none"], source: ["kafka-4"], target: ["kafka-4"] }
 }
 
-export const drawHistory = (seed: number, chosenTheme?: string): History => {
-  if (chosenTheme === NEIGHBORS) return drawNeighbors(seed)
-  if (chosenTheme === HEALTHY) return drawHealthy(seed)
-  if (chosenTheme === INJURED) return drawInjured(seed)
-  if (chosenTheme === CAUSES) return drawCause(seed)
+const drawFlowHistory = (seed: number, chosenTheme: string | undefined, ofStage: Needs): FlowHistory => {
   const dice = new Dice(seed, "history")
-  const themes = Object.entries(THEMES)
-  const drawTheme = () => {
-    if (new Dice(seed, "both sites").chance(0.08)) return BOTH_SITES
-    if (new Dice(seed, "grants").chance(0.04)) return GRANTS
-    if (new Dice(seed, "failback").chance(0.03)) return FAILBACK
-    return dice.pick(themes.flatMap(([name, { weight }]) => Array<string>(weight).fill(name)))
-  }
-  const theme = chosenTheme ?? drawTheme()
-  const setup = drawSetup(dice, THEMES[theme]!)
-  const own = THEMES[theme]!.steps?.split(" ") ??
-    [...Object.keys(DRAWS).filter(() => dice.chance(1 / 3)), "wake", "start"]
-  const drawFrom = (entries: ReadonlyArray<string>) =>
-    dice.pick(entries).split("+").flatMap((kind) => drawSteps(dice, kind))
+  const name = chosenTheme ??
+    dice.pick(Object.entries(THEMES).flatMap(([key, { weight }]) => Array<string>(weight).fill(key)))
+  const theme = THEMES[name]!
+  const site = drawSite(seed, [...listNeeds(name), ofStage])
+  const setup = drawSetup(dice, site, theme)
+  const own = theme.steps?.split(" ") ?? [...Object.keys(DRAWS).filter(() => dice.chance(1 / 3)), "wake", "start"]
+  const isPossible = (entry: string) => isReversible(setup) || !entry.split("+").includes("reverse")
+  const drawFrom = (entries: ReadonlyArray<string> | undefined) =>
+    entries === undefined
+      ? []
+      : dice.pick(entries.filter(isPossible)).split("+").flatMap((kind) => drawSteps(dice, kind))
   const drawStep = () => drawFrom(dice.chance(0.62) ? own : COMMON)
-  const { endings, openings } = THEMES[theme]!
-  // With dice of their own, the flag, the clusters' age and the minimal file change no other draw.
-  const varied = drawOldClusters(new Dice(seed, "old clusters"), {
-    ...setup,
-    settings: drawLaterSettings(seed, setup),
-    waitsForClusters: new Dice(seed, "waits").chance(0.4)
-  })
-  const final = drawMinimalFile(new Dice(seed, "minimal"), varied, THEMES[theme]!)
-  const isPossible = (entry: string) => isReversible(final) || !entry.split("+").includes("reverse")
-  const steps = [
-    ...drawPrologue(dice, setup),
-    ...openings === undefined ? [] : drawFrom(openings.split(" ").filter(isPossible)),
-    ...Array.from({ length: dice.int(...THEMES[theme]!.length ?? [14, 30]) }, drawStep).flat(),
-    ...endings === undefined ? [] : drawFrom(endings.split(" "))
+  const prologue = drawPrologue(dice, setup)
+  const middle = [
+    ...drawFrom(theme.openings?.split(" ")),
+    ...Array.from({ length: dice.int(...theme.length ?? [14, 30]) }, drawStep).flat()
   ]
-  return { about: theme, seed, setup: drawUnchangingModule(new Dice(seed, "module"), final, steps), steps }
+  const changed = insertSiteSteps(seed, site, SITE_CHANGES, middle)
+  return { about: name, seed, setup, steps: [...prologue, ...changed, ...drawFrom(theme.endings?.split(" "))] }
+}
+
+/** `ofStage` is what the clusters allow. */
+export const drawHistory = (seed: number, theme?: string, ofStage: Needs = {}): History => {
+  if (theme === NEIGHBORS) return drawNeighbors(seed)
+  if (theme === HEALTHY) return drawHealthy(seed)
+  if (theme === INJURED) return drawInjured(seed)
+  return theme === CAUSES ? drawCause(seed) : drawFlowHistory(seed, theme, ofStage)
 }
 
 const runFlowHistory = ({ seed, setup, steps }: FlowHistory, stage: Stage, rule: string): Promise<Result> =>
   stage({ ...setup, seed }, (clusters) =>
     Effect.gen(function*() {
-      const world = yield* World.open(setup, clusters)
+      const world = yield* World.open(setup, seed, clusters)
       yield* Effect.gen(function*() {
         for (const client of Object.values(world.clients)) {
           for (const { kind, name } of world.groups) if (kind === "share") yield* client.startAtEarliest(name)
         }
-        if (setup.usesInit) yield* applyFirstFile(world)
+        const purpose = findPurpose(readSite(setup))
+        if (purpose !== undefined) yield* applyFirstFile(world, purpose)
+        world.site.open()
         for (const step of steps) {
           yield* runSteps(world, [step])
-          if (world.violations.has(rule)) return
+          if (world.violations.has(rule) || world.isRetired) return
         }
         yield* recover(world)
-        judgeSecrecy(world)
+        yield* judgeDeletedKeys(world)
       }).pipe(
         Effect.catchDefect((defect) =>
           Effect.sync(() =>
@@ -133,12 +127,27 @@ const runFlowHistory = ({ seed, setup, steps }: FlowHistory, stage: Stage, rule:
       return { violations: [...world.violations.values()], lines: world.lines }
     }))
 
-/** With `rule`, the run ends at the first step that breaks it. */
-export const runHistory = (history: History, stage: Stage, rule = ""): Promise<Result> => {
+const runOnce = (history: History, stage: Stage, rule: string): Promise<Result> => {
   if (isHealthy(history)) return runHealthy(history, stage)
   if (isInjured(history)) return runInjured(history, stage)
   if (hasCause(history)) return runCauses(history, stage)
   return hasNeighbors(history) ? runNeighbors(history, stage) : runFlowHistory(history, stage, rule)
+}
+
+const LOST_GUARD = "a rule holds only without the module"
+
+/**
+ * With `rule`, the run ends at the first step that breaks it. Invariant 32 is broken if a history fails with the site's module,
+ * which changes nothing, and passes without it.
+ */
+export const runHistory = async (history: History, stage: Stage, rule = ""): Promise<Result> => {
+  const result = await runOnce(history, stage, rule)
+  const [first] = result.violations
+  const site = readSite(history.setup)
+  if (first === undefined || site.transform !== "module" || !["", LOST_GUARD].includes(rule)) return result
+  const plain = { ...history, setup: { ...history.setup, site: { ...site, transform: "none" } } } as History
+  if ((await runOnce(plain, stage, "")).violations.length > 0) return result
+  return { ...result, violations: [...result.violations, { invariant: 32, rule: LOST_GUARD, detail: first.rule }] }
 }
 
 const shrinkScript = async <S, T>(

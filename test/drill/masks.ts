@@ -1,11 +1,12 @@
-/** A `MaskJson` transform in the drill's flows. Records then have a secret, which must reach neither the target nor any output. */
+/** In a flow that masks, records have a secret. site/leaks.ts searches for it, and this judges what a `MaskJson` puts in its place. */
 import type { Dice } from "../simulation/dice.ts"
+import type { Side } from "./clusters.ts"
 import type { Oracle } from "./oracle/oracle.ts"
 import type { Settings } from "./setup.ts"
+import { MARKER, markValue } from "./site/leaks.ts"
+import { isMasked } from "./site/table.ts"
 import type { Entry } from "./view.ts"
 import type { World } from "./world.ts"
-
-const SECRET_PREFIX = "classified-"
 
 /** Each way to mask the secret, and what a reader of the target then finds in its place. */
 const MASKS: ReadonlyArray<readonly [Settings, RegExp]> = [
@@ -15,7 +16,7 @@ const MASKS: ReadonlyArray<readonly [Settings, RegExp]> = [
   [{ "transforms.mask.replace.with": "hash", "transforms.mask.hash.secret": "a key of the drill" }, /^[0-9a-f]{64}$/]
 ]
 
-/** For a flow that has another transform, because only its themes do without `reverse`. */
+/** For a flow that has another transform. */
 export const addMask = (dice: Dice, settings: Settings): Settings => ({
   ...settings,
   transforms: `${settings["transforms"]},mask`,
@@ -24,22 +25,22 @@ export const addMask = (dice: Dice, settings: Settings): Settings => ({
   ...dice.pick(MASKS)[0]
 })
 
-/** Undefined unless the flow has a mask. */
-export const makeSecret = ({ settings }: Oracle, value: string): string | undefined =>
-  "transforms.mask.type" in settings ? SECRET_PREFIX + value : undefined
+const hasMaskJson = (settings: Settings): boolean => "transforms.mask.type" in settings
+
+/** Undefined unless the flow has a mask. A dead-letter topic may get what `MaskJson` hides, so that is marked only for the output. */
+export const makeSecret = ({ settings, site }: World, side: Side, value: string): string | undefined => {
+  if (isMasked(site.values)) return markValue(side, value)
+  return hasMaskJson(settings) ? MARKER + value : undefined
+}
 
 /** `copy` is a record that onceover has written. */
 export const judgeMasked = (oracle: Oracle, copy: Entry, where: string): void => {
-  if (makeSecret(oracle, copy.value) === undefined) return
+  if (copy.secret?.startsWith(MARKER)) return oracle.fail(33, "did not mask a record", where)
+  if (!hasMaskJson(oracle.settings)) return
   const isConfigured = ([mask]: typeof MASKS[number]) =>
     Object.entries(mask).every(([key, value]) => oracle.settings[key] === value)
   const [, expected] = MASKS.findLast(isConfigured)!
-  if (!expected.test(String(copy.secret))) oracle.fail(6, "did not mask a record", `${where} has ${copy.secret}`)
-}
-
-/** Call it at the end of a history. */
-export const judgeSecrecy = (world: World): void => {
-  const printed = [...world.lines.map(({ text }) => text), ...world.processes.map(({ out }) => out)]
-  const leak = printed.find((text) => text.includes(SECRET_PREFIX) && !text.includes("!! invariant"))
-  if (leak !== undefined) world.fail({ invariant: 6, rule: "printed a masked field", detail: leak })
+  if (!expected.test(String(copy.secret))) {
+    oracle.fail(35, "masked a record in another way", `${where} has ${copy.secret}`)
+  }
 }

@@ -9,6 +9,7 @@ import { beginCommand, beginGroupMove, endCommand } from "./oracle/commands.ts"
 import { findDuty, judgeExit, judgeReadOnly } from "./oracle/exitCodes.ts"
 import { judgeLossClaim } from "./oracle/losses.ts"
 import type { Oracle } from "./oracle/oracle.ts"
+import { changesState } from "./oracle/topicState.ts"
 import { KILLED, Process } from "./process.ts"
 import { FILE } from "./setup.ts"
 import { judgeAcceptance } from "./standby/acceptance.ts"
@@ -61,6 +62,8 @@ export const runCommand = Effect.fnUntraced(function*(
   yield* world.observe
   const command = new Invocation(args, (only === undefined ? world.oracles : [only]).map(({ route }) => route))
   const oracles = world.oracles.filter(({ route }) => command.routes.includes(route))
+  world.hasMoved ||= changesState(command)
+  if (command.name === "promote") world.site.access?.grantUncopied()
   const duty = findDuty(world, command, oracles)
   const judgeAgainstStatus = yield* watchCommand(world, command)
   const wasDown = new Set(interruption === undefined && world.running.size === 0 ? world.unreachable : [])

@@ -17,11 +17,11 @@ import { Dice } from "../simulation/dice.ts"
 import { provideEnrich } from "./causes/enrich.ts"
 import { listBrokers, type Reachable, type Side } from "./clusters.ts"
 import { rewrite } from "./healthy/transforms.ts"
-import { unchanging } from "./unchangingModule.ts"
 import { Host } from "./host.ts"
 import type { LateRequests } from "./lateRequests.ts"
 import { provideLookup } from "./lookup.ts"
 import type { Network } from "./network.ts"
+import { unchanging } from "./site/transforms.ts"
 
 const pipeline = await Effect.runPromise(loadPipeline)
 
@@ -35,6 +35,8 @@ export interface Machine {
   readonly lateRequests?: LateRequests
   /** Receives each line of a process's log and standard error. */
   readonly onLine: (process: Process, line: string) => void
+  /** Receives its standard output. */
+  readonly onOutput: (text: string) => void
 }
 
 interface Attempt {
@@ -86,7 +88,10 @@ export class Process {
     }
     const run = program(parseCommandLine(this.args), {
       env: {},
-      out: (text) => void (this.out += text),
+      out: (text) => {
+        this.out += text
+        this.#machine.onOutput(text)
+      },
       err: log,
       terminals: { out: false, err: false },
       screen: null,

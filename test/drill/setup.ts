@@ -1,20 +1,31 @@
-/** The flows and settings of a seed. Keeping topic names, with defaults for everything else, is the most likely draw. */
+/** The flows and settings of a seed: what its site needs, and what its theme adds to that. */
 import { Dice } from "../simulation/dice.ts"
 import { drawBudgets } from "./budgets.ts"
 import type { Group } from "./client.ts"
 import type { Clusters, Side, StageOptions } from "./clusters.ts"
 import { LIVE_TOPICS } from "./life/life.ts"
 import { drawLookupSettings, LIMITED_RETRIES, usesLookup } from "./lookup.ts"
+import { addMask } from "./masks.ts"
+import { simplifySite } from "./site/draw.ts"
+import type { Config } from "./site/file.ts"
+import type { SharedSite } from "./site/sharedSite.ts"
+import { SITE_TOPICS } from "./site/steps.ts"
+import {
+  isMasked,
+  managesAcls,
+  mayUseShareMode,
+  readSite,
+  type SiteValues,
+  storeSite,
+  toFlowSettings
+} from "./site/table.ts"
+import { ACCEPTED } from "./standby/acceptance.ts"
 import type { Theme } from "./themes.ts"
-import { hasUnchangingModule, removeUnchangingModule } from "./unchangingModule.ts"
 
 export type Settings = Readonly<Record<string, unknown>>
 
 /** Each departs from the defaults with the given chance, in the seeds that depart at all. */
 const VARIATIONS: ReadonlyArray<readonly [chance: number, Settings]> = [
-  [0.3, { "replication.policy": "default" }],
-  [0.4, { "group.protocol": "consumer" }],
-  [0.25, { "delivery.guarantee": "at-least-once" }],
   [0.2, { "topic.start": { ".*orders": "latest" } }],
   [0.15, { "auto.offset.reset": "latest" }],
   [0.3, { "sync.topic.deletes": true }],
@@ -26,14 +37,13 @@ const VARIATIONS: ReadonlyArray<readonly [chance: number, Settings]> = [
   [0.3, { "on.target.recreated": "fail" }]
 ]
 
+/** What `init` writes for a failover between clusters with ACLs. */
+export const FULL_ACCESS = { "sync.acls": "all", "standby.read.only": true }
+
 export interface Setup extends Omit<StageOptions, "seed"> {
-  /** `two-flows`: one for each topic. `two-way`: each cluster's `orders` is mirrored to the other, under a prefix. */
+  /** `two-flows`: one for each topic. `two-way`: each cluster has one of the topics or, with prefixed names, an `orders`. */
   readonly layout: "one-flow" | "two-flows" | "two-way"
   readonly settings: Settings
-  /** The file also has the settings that `onceover init` writes. */
-  readonly usesInit?: boolean
-  /** The file names no group.id until an edit needs one. A drawn one has no `settings` but the policy for topic names. */
-  readonly isMinimal?: boolean
   /** Before the first launch, the flow has dead-lettered records, was retired, and its copies were deleted. */
   readonly hasPilot?: boolean
   /** The processes run with `--wait-for-clusters`. */
@@ -46,49 +56,53 @@ export interface Setup extends Omit<StageOptions, "seed"> {
   readonly partitions: number
 }
 
-export const drawSetup = (dice: Dice, { chances = {}, hasLookup, settings: fixed }: Theme): Setup => {
+const LAYOUTS: Partial<Record<SiteValues["flows"], Setup["layout"]>> = {
+  one: "one-flow",
+  "side-by-side": "two-flows",
+  "both-ways": "two-way"
+}
+
+/** Equal offsets rule out a later start. */
+const startsLater = (settings: Settings): boolean => "topic.start" in settings || "auto.offset.reset" in settings
+
+export const drawSetup = (dice: Dice, site: SiteValues, { chances = {}, hasLookup }: Theme): Setup => {
   const isVaried = dice.chance(0.6)
   const draw = (name: string, usual: number): boolean => dice.chance(chances[name] ?? usual)
   const variations = VARIATIONS.filter(([chance, one]) => draw(Object.keys(one).join(), isVaried ? chance : 0))
+    .map(([, one]) => one).filter((one) => site.mode !== "equal" || !startsLater(one))
+  const own = Object.assign(
+    {},
+    ...variations,
+    site.mode === "at-least-once" && draw("group.protocol", 0.4) && { "group.protocol": "consumer" },
+    managesAcls(site) && draw("standby.read.only", 0.25) && FULL_ACCESS,
+    dice.chance(0.3) && ACCEPTED
+  ) as Settings
+  const isMinimal = site.file === "minimal"
   const lookup = hasLookup === true ? drawLookupSettings(dice) : {}
-  const setup: Setup = {
-    layout: draw("two-way", 0.06) ? "two-way" : draw("two-flows", 0.2) ? "two-flows" : "one-flow",
-    settings: Object.assign({}, ...variations.map(([, settings]) => settings), lookup, fixed) as Settings,
+  const transforms = hasLookup === true && !isMasked(site) && dice.chance(0.6) ? addMask(dice, lookup) : lookup
+  return {
+    layout: LAYOUTS[site.flows]!,
+    site: storeSite(site),
+    settings: { ...!isMinimal && own, ...transforms, ...toFlowSettings(site) },
+    waitsForClusters: dice.chance(0.4),
     processes: draw("processes", 0.25) ? 2 : 1,
     partitions: dice.pick([1, 1, 2]),
     brokers: draw("brokers", 0.25) ? dice.int(2, 3) : 1,
     // With dice of their own, a new budget changes no history.
     budgets: draw("budgets", 0.4) ? drawBudgets(new Dice(dice.int(1, 1e9), "budgets")) : {},
-    ...draw("metrics.level", 0.15) ? { topSettings: { "metrics.level": "topic" } } : {},
+    ...draw("metrics.level", 0.15) && !isMinimal ? { topSettings: { "metrics.level": "topic" } } : {},
     ..."pilot" in chances && { hasPilot: draw("pilot", 0) },
     ..."before-3.6" in chances && { acceptsLateWrites: draw("before-3.6", 0) },
     ..."distance" in chances && draw("distance", 0) &&
       { roundTripsMs: { [dice.pick(["east", "west"])]: dice.pick([80, 200, 320]) } }
   }
-  // A file for recovery keeps the topic names, and its other settings rely on that.
-  return { ...setup, usesInit: draw("init", 0.5) && keepsNames(setup) }
 }
 
 /** A source without share groups needs consumer mode, whatever an operator's edit would choose. */
-export const fitToClusters = ({ oldClusters = [] }: Setup, settings: Settings): Settings =>
-  oldClusters.length === 0 ? settings : { ...settings, "group.protocol": "consumer" }
-
-/** People leave an old cluster for a new one, or keep a standby of the same version. */
-export const drawOldClusters = (dice: Dice, setup: Setup): Setup => {
-  if (!dice.chance(0.15)) return setup
-  const old: Setup = { ...setup, oldClusters: dice.chance(0.5) ? ["east"] : ["east", "west"] }
-  return { ...old, settings: fitToClusters(old, old.settings) }
-}
-
-/** A file of one's own, with only the clusters, the flows and their topics. A theme that needs the topics' names keeps them. */
-export const drawMinimalFile = (dice: Dice, setup: Setup, { chances = {}, hasLookup, settings }: Theme): Setup => {
-  const needsSettings = hasLookup === true || settings !== undefined || setup.hasPilot === true ||
-    setup.oldClusters !== undefined
-  if (needsSettings || !dice.chance(chances["minimal"] ?? 0.25)) return setup
-  const hasPrefix = chances["replication.policy"] !== 0 && dice.chance(0.6)
-  const { topSettings: _, ...others } = setup
-  return { ...others, settings: hasPrefix ? { "replication.policy": "default" } : {}, usesInit: false, isMinimal: true }
-}
+export const fitToClusters = (setup: Setup, settings: Settings): Settings =>
+  mayUseShareMode(readSite(setup), setup.layout === "two-way")
+    ? settings
+    : { ...settings, "group.protocol": "consumer" }
 
 export const without = (settings: Settings, key: string): Settings =>
   Object.fromEntries(Object.entries(settings).filter(([other]) => other !== key))
@@ -122,12 +136,10 @@ export const EDITS: Readonly<Record<EditName, (settings: Settings, prefix: strin
 /** Setups that are one step closer to the defaults. */
 export const simplifySetup = (setup: Setup): ReadonlyArray<Setup> => [
   ...setup.layout === "one-flow" ? [] : [{ ...setup, layout: "one-flow" } as const],
-  ...setup.usesInit ? [{ ...setup, usesInit: false }] : [],
+  ...simplifySite(setup),
   ...setup.waitsForClusters ? [{ ...setup, waitsForClusters: false }] : [],
-  ...setup.oldClusters?.length ? [{ ...setup, oldClusters: [] }] : [],
   ...setup.hasPilot ? [{ ...setup, hasPilot: false }] : [],
   ...Object.keys(setup.roundTripsMs ?? {}).length > 0 ? [{ ...setup, roundTripsMs: {} }] : [],
-  ...hasUnchangingModule(setup.settings) ? [{ ...setup, settings: removeUnchangingModule(setup.settings) }] : [],
   ...setup.processes === 1 ? [] : [{ ...setup, processes: 1 }],
   ...setup.partitions === 1 ? [] : [{ ...setup, partitions: 1 }],
   ...(setup.brokers ?? 1) === 1 ? [] : [{ ...setup, brokers: 1 }],
@@ -158,12 +170,12 @@ export const reverseRoute = (route: Route): Route => ({
   turns: route.turns + 1
 })
 
-const keepsNames = ({ layout, settings }: Setup): boolean =>
-  layout !== "two-way" && settings["replication.policy"] === undefined
+const keepsNames = ({ settings }: Setup): boolean => settings["replication.policy"] === undefined
 
 /** As docs/reference/cli.md lists it. */
 export const isReversible = (setup: Setup): boolean =>
-  keepsNames(setup) && setup.settings["delivery.guarantee"] !== "at-least-once"
+  keepsNames(setup) && setup.layout !== "two-way" && readSite(setup).transform === "none" &&
+  setup.settings["delivery.guarantee"] !== "at-least-once" && setup.settings["offsets"] !== "equal"
 
 export const listRoutes = (setup: Setup, prefix: string): ReadonlyArray<Route> => {
   const route = (flow: string, source: Side, topic: string): Route => ({
@@ -177,39 +189,46 @@ export const listRoutes = (setup: Setup, prefix: string): ReadonlyArray<Route> =
   return [
     route("main", "east", "orders"),
     setup.layout === "two-way"
-      ? route("back", "west", "orders")
+      ? route("back", "west", keepsNames(setup) ? "payments" : "orders")
       : route(setup.layout === "one-flow" ? "main" : "second", "east", "payments")
   ]
 }
 
-export const listGroups = ({ oldClusters = [] }: Setup, prefix: string): ReadonlyArray<Group> => [
+export const findWorkersKind = (setup: Pick<Setup, "site">): Group["kind"] =>
+  readSite(setup).applications.includes("share") ? "share" : "consumer"
+
+export const listGroups = (setup: Setup, prefix: string): ReadonlyArray<Group> => [
   { name: `${prefix}billing`, kind: "consumer" },
   { name: `${prefix}shipping`, kind: "consumer", readsAborted: true },
-  { name: `${prefix}workers`, kind: oldClusters.length === 0 ? "share" : "consumer", readsAborted: true }
+  { name: `${prefix}workers`, kind: findWorkersKind(setup), readsAborted: true }
 ]
 
-export const FILE = "/etc/onceover/mirror.yaml"
+/** Without a known extension, the content shows whether it is YAML or MirrorMaker's. */
+export const FILE = "/etc/onceover/mirror.conf"
 
-/** JSON is YAML. */
-export const renderFile = (setup: Setup, settings: Settings, { acls, bootstrap, prefix }: Clusters): string =>
-  JSON.stringify({
-    clusters: { east: { "bootstrap.servers": bootstrap.east }, west: { "bootstrap.servers": bootstrap.west } },
-    ...setup.topSettings,
-    flows: [...Map.groupBy(listRoutes(setup, prefix), ({ flow }) => flow)].map(([name, routes]) => ({
-      name,
-      source: routes[0]!.source,
-      target: routes[0]!.target,
-      topics: [
-        ...routes.map(({ topic }) => topic),
-        ...setup.layout === "one-flow" ? [`${prefix}(${LIVE_TOPICS.join("|")})`] : []
-      ],
-      // A group has one protocol, so changing the protocol takes a new group. Two flows from one source need their own.
-      ...setup.isMinimal === true && setup.layout !== "two-flows" && (settings["group.protocol"] ?? "share") === "share"
-        ? {}
-        : { "group.id": `onceover-${name}-${String(settings["group.protocol"] ?? "share")}` },
-      ...keepsNames(setup) ? { "replication.policy": "identity" } : {},
-      // Otherwise the copies would get the source's limit, and accept the poison records.
-      "topic.settings.pinned": { ".*": ["message.timestamp.after.max.ms"] },
-      ...acls === undefined ? without(without(settings, "sync.acls"), "standby.read.only") : settings
-    }))
-  })
+const listFlows = (setup: Setup, settings: Settings, prefix: string): Config["flows"] => {
+  const protocol = String(settings["group.protocol"] ?? "share")
+  // A group has one protocol, so changing the protocol takes a new group. Two flows from one source need their own.
+  const namesGroup = readSite(setup).file !== "minimal" || setup.layout === "two-flows" || protocol !== "share"
+  return [...Map.groupBy(listRoutes(setup, prefix), ({ flow }) => flow)].map(([name, routes], index) => ({
+    name,
+    source: routes[0]!.source,
+    target: routes[0]!.target,
+    topics: [
+      ...routes.map(({ topic }) => topic),
+      ...setup.layout === "one-flow" ? [`${prefix}(${LIVE_TOPICS.join("|")})`] : [],
+      ...index === 0 && !isReversible(setup) ? [`${prefix}(${SITE_TOPICS})`] : []
+    ],
+    ...namesGroup && { "group.id": `onceover-${name}-${protocol}` },
+    ...keepsNames(setup) ? { "replication.policy": "identity" } : {},
+    // Otherwise the copies would get the source's limit, and accept the poison records.
+    "topic.settings.pinned": { ".*": ["message.timestamp.after.max.ms"] },
+    ...settings
+  }))
+}
+
+export const renderFile = (setup: Setup, settings: Settings, { bootstrap, prefix }: Clusters, site: SharedSite) => {
+  const toCluster = (side: Side): Settings => ({ "bootstrap.servers": bootstrap[side], ...site.readLogin(side) })
+  const clusters = { east: toCluster("east"), west: toCluster("west") }
+  return site.render({ clusters, ...setup.topSettings, flows: listFlows(setup, settings, prefix) })
+}

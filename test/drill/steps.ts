@@ -10,6 +10,7 @@ import type { LiveTopicName } from "./life/life.ts"
 import type { ChangeName } from "./life/users.ts"
 import type { Stall } from "./network.ts"
 import type { EditName } from "./setup.ts"
+import type { SiteStep } from "./site/steps.ts"
 
 export type End = "source" | "target"
 
@@ -28,7 +29,7 @@ export interface LogChoice extends TopicChoice {
 }
 
 export interface GroupChoice extends LogChoice {
-  /** 0 is `billing`, 1 is `shipping`, and 2 is `workers`, a share group unless a cluster is old. */
+  /** 0 is `billing`, 1 is `shipping`, and 2 is `workers`, a share group if the site has one. */
   readonly group?: number
 }
 
@@ -70,6 +71,7 @@ export interface CommandStep extends TopicChoice {
 }
 
 export type Step =
+  | SiteStep
   // Applications. An absent `count` reads everything.
   | { readonly do: "wait"; readonly ms: number }
   | { readonly do: "fill"; readonly count: number; readonly reads: ReadonlyArray<number | "all"> } & TopicChoice
@@ -88,14 +90,14 @@ export type Step =
     readonly precedesPrimary?: boolean
   }
   | { readonly do: "runOnPrimary"; readonly kind: InstanceKind }
-  | { readonly do: "deleteInstances" }
+  | { readonly do: "deleteInstances" | "rewindInstances" }
   | { readonly do: "forceOverInstances" }
   | { readonly do: "roundTrip"; readonly isForced?: boolean; readonly translatesBack?: boolean }
   // onceover
   | { readonly do: "launch"; readonly awaitsStart?: boolean }
   | CommandStep
   | { readonly do: "toggle"; readonly times: number } & TopicChoice
-  | { readonly do: "verify" }
+  | { readonly do: "verify" | "retire" }
   | { readonly do: "reverse"; readonly steps: ReadonlyArray<Step>; readonly stranded: string }
   | { readonly do: "reload"; readonly edits: ReadonlyArray<EditName>; readonly host?: number | "all" }
   // Kafka's own tools

@@ -2,6 +2,7 @@
 import type { Clock } from "effect"
 import type { Violation } from "./oracle/violation.ts"
 import type { Process } from "./process.ts"
+import { findPrintedLeak } from "./site/leaks.ts"
 
 export interface Line {
   readonly text: string
@@ -39,5 +40,11 @@ export class Transcript {
   onLine(process: Process, line: string): void {
     this.note(`    ${process.name}: ${line}`, true)
     if (line.includes("internal error")) this.fail({ invariant: 5, rule: "internal error", detail: line })
+    this.onOutput(line)
+  }
+
+  onOutput(text: string): void {
+    const leak = findPrintedLeak(text)
+    if (leak !== null) this.fail(leak)
   }
 }

@@ -12,7 +12,7 @@ import type { Invocation } from "./invocation.ts"
 import { LateRequests } from "./lateRequests.ts"
 import { Life } from "./life/life.ts"
 import { Network, type Stall } from "./network.ts"
-import { grantAccess, judgeAcls } from "./oracle/access.ts"
+import { toSiteTopic } from "./oracle/access.ts"
 import { judgeChanges } from "./oracle/changes.ts"
 import { judgeLossClaim } from "./oracle/losses.ts"
 import { Oracle } from "./oracle/oracle.ts"
@@ -27,6 +27,9 @@ import {
   type Settings,
   type Setup
 } from "./setup.ts"
+import { SharedSite } from "./site/sharedSite.ts"
+import { readSite } from "./site/table.ts"
+import { makeThemeHost } from "./siteChanges.ts"
 import { judgeStatements } from "./standby/monitor.ts"
 import type { InternalTopicKind } from "./steps.ts"
 import { Standby } from "./standby/standby.ts"
@@ -50,6 +53,7 @@ export class World extends Transcript implements Machine {
   readonly view: View
   readonly oracles: ReadonlyArray<Oracle>
   readonly life: Life
+  readonly site: SharedSite
   readonly standby = new Standby()
   readonly files = new Map<string, string>()
   readonly down = new Set<Side>()
@@ -78,11 +82,16 @@ export class World extends Transcript implements Machine {
   readonly sides = new Map<Oracle, Side>()
   readonly members = new Map<Group, Member & { readonly side: Side }>()
   readonly standbyInstances = new Map<InstanceKind, StandbyInstance>()
+  /** With a flow each way, the primary's instances in the copy of west's topic. */
+  readonly primaryInstances = new Map<InstanceKind, StandbyInstance>()
   readonly transactions = new Map<Transaction, Side>()
   settings: Settings = {}
+  /** A command may have paused or promoted a topic. */
+  hasMoved = false
+  isRetired = false
   #faultsChangedAtMs = 0
 
-  constructor(setup: Setup, clusters: Clusters, clients: World["clients"], clock: Clock.Clock) {
+  constructor(setup: Setup, seed: number, clusters: Clusters, clients: World["clients"], clock: Clock.Clock) {
     super(clock)
     this.setup = setup
     this.clusters = clusters
@@ -100,14 +109,15 @@ export class World extends Transcript implements Machine {
     const names = this.groups.map(({ name }) => name)
     this.oracles = routes.map((route) => new Oracle(route, this.view, setup.settings, names, (one) => this.fail(one)))
     for (const oracle of this.oracles) this.sides.set(oracle, oracle.route.source)
+    this.site = new SharedSite(readSite(setup), seed, clusters.embedded, makeThemeHost(this))
+    for (const route of routes) this.site.access?.addTopic(toSiteTopic(route))
     this.configure(setup.settings)
-    grantAccess(this)
   }
 
-  static open(setup: Setup, clusters: Clusters) {
+  static open(setup: Setup, seed: number, clusters: Clusters) {
     return Effect.gen(function*() {
       const clients = { east: yield* openClient(clusters, "east"), west: yield* openClient(clusters, "west") }
-      return new World(setup, clusters, clients, yield* Clock.Clock)
+      return new World(setup, seed, clusters, clients, yield* Clock.Clock)
     })
   }
 
@@ -127,7 +137,7 @@ export class World extends Transcript implements Machine {
   /** Writes the file. Processes read it when they start or reload. */
   configure(settings: Settings): void {
     this.settings = fitToClusters(this.setup, settings)
-    this.files.set(FILE, renderFile(this.setup, this.settings, this.clusters))
+    this.files.set(FILE, renderFile(this.setup, this.settings, this.clusters, this.site))
     for (const oracle of this.oracles) oracle.mayDeadLetter ||= settings["on.record.refused"] === "deadletter"
   }
 
@@ -288,7 +298,7 @@ export class World extends Transcript implements Machine {
     const statements = yield* readStatements(this)
     const changes = yield* this.view.refresh
     for (const oracle of this.oracles) judgeChanges(oracle, changes)
-    judgeAcls(this)
+    this.site.judge()
     yield* judgeStatements(this, statements)
     yield* judgeInstances(this, statements)
   })

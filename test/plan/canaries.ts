@@ -4,8 +4,10 @@ import type { Rule } from "./oracle.ts"
 
 export interface Canary extends Patch {
   readonly rule: Rule
-  /** A scene in cases.ts that passes without the bug. */
+  /** A scene in cases.ts, or a refusal of the drill's, that passes without the bug. */
   readonly scene: string
+  /** Further changes, if the product has several guards against the bug. */
+  readonly more?: ReadonlyArray<Patch>
 }
 
 export const CANARIES: Readonly<Record<string, Canary>> = {
@@ -22,5 +24,17 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
     find: /if \(deadLetterVeto !== null\)/,
     replace: `if (!flow.isFailoverEnabled) return yield* new FlowStopped({ what: "refused" }); $&`,
     scene: "smaller-copy"
+  },
+  "real-keys-in-tombstones": {
+    rule: "the drill's invariants hold",
+    file: "config/masks.ts",
+    find: /only\?\.negate === true/,
+    replace: "false",
+    more: [{
+      file: "mirror/transforms/closedChain.ts",
+      find: /keyMasks\.length > 0 && !hasMaskedKey/,
+      replace: "false"
+    }],
+    scene: "real-keys-in-tombstones"
   }
 }

@@ -1,5 +1,6 @@
 /** The oracle's command line: runs seeds or cases, and prints the first failure of each rule as a transcript. */
 import { installHooks } from "../drill/hooks.ts"
+import { REFUSALS } from "../drill/site/combinations.ts"
 import { scriptOptions } from "../kit/scriptOptions.ts"
 import { CANARIES } from "./canaries.ts"
 import { CASES } from "./cases.ts"
@@ -11,6 +12,7 @@ const OPTIONS = {
   count: { type: "string", default: "1" },
   case: { type: "string" },
   target: { type: "string" },
+  refusal: { type: "string" },
   move: { type: "string" },
   canary: { type: "string" },
   log: { type: "boolean", default: false }
@@ -36,7 +38,12 @@ export const planCommand = async (args: ReadonlyArray<string>, print: (text: str
   const values = scriptOptions(OPTIONS, args)
   const [first, count] = [Number(values.seed), Number(values.count)]
   const canary = CANARIES[values.canary ?? ""]
-  const cases = values.case === "all" ? Object.keys(CASES) : (values.case ?? canary?.scene)?.split(",")
+  /** Without a range of seeds, a canary runs its own scene. */
+  const listScenes = (chosen: string | undefined, known: object) => {
+    const own = count === 1 && canary !== undefined && canary.scene in known ? canary.scene : undefined
+    return chosen === "all" ? Object.keys(known) : (chosen ?? own)?.split(",")
+  }
+  const [cases, refusals] = [listScenes(values.case, CASES), listScenes(values.refusal, REFUSALS)]
   const target = values.target?.split(",")
   const moves = values.move?.split(",")
   const mistakes = [
@@ -45,6 +52,7 @@ export const planCommand = async (args: ReadonlyArray<string>, print: (text: str
       : ["--seed and --count take a positive whole number"],
     ...checkNames("--case", cases, CASES),
     ...checkNames("--target", target, ALL_PROFILES),
+    ...checkNames("--refusal", refusals, REFUSALS),
     ...checkNames("--move", moves, ALL_PROFILES),
     ...checkNames("--canary", values.canary === undefined ? [] : [values.canary], CANARIES)
   ]
@@ -52,14 +60,19 @@ export const planCommand = async (args: ReadonlyArray<string>, print: (text: str
     print(mistakes.join("\n"))
     return 2
   }
-  installHooks(canary === undefined ? [] : [canary])
+  installHooks(canary === undefined ? [] : [canary, ...canary.more ?? []])
   if (moves !== undefined) return await printMoves(moves, values.log, print)
   const { judgeScene } = await import("./oracle.ts")
   const scenes = cases?.map((name): [string, Scene] => [name, CASES[name]!]) ??
+    refusals?.map((name): [string, Scene] => [name, drawScene(first, name)]) ??
     Array.from({ length: count }, (_, n): [string, Scene] => [`${first + n}`, drawScene(first + n)])
   const failures = new Map<string, Set<string>>()
+  let runs = 0
   for (const [name, drawn] of scenes) {
-    const scene = { ...drawn, ...target && { target } }
+    // A canary has to be detected only once.
+    if (canary !== undefined && failures.has(canary.rule)) break
+    runs++
+    const scene = { ...drawn, ...target && { site: { ...drawn.site, target: "kafka-4" as const }, target } }
     const { transcript, violations } = await judgeScene(scene)
     const isShown = scenes.length === 1 || violations.some(({ rule }) => values.log || !failures.has(rule))
     if (isShown) print([JSON.stringify(scene), ...transcript].join("\n"))
@@ -71,7 +84,7 @@ export const planCommand = async (args: ReadonlyArray<string>, print: (text: str
   for (const [rule, names] of failures) print(`${rule}: ${[...names].join(" ")}`)
   const failed = new Set(failures.values().flatMap((names) => names)).size
   const { system, user } = process.cpuUsage()
-  const what = cases === undefined ? `seeds from ${first}` : "cases"
-  print(`${scenes.length} ${what}: ${failed} failed, in ${((system + user) / 1e6).toFixed(0)} CPU seconds`)
+  const what = (cases ?? refusals) === undefined ? `seeds from ${first}` : "cases"
+  print(`${runs} ${what}: ${failed} failed, in ${((system + user) / 1e6).toFixed(0)} CPU seconds`)
   return failed === 0 ? 0 : 1
 }

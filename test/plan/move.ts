@@ -10,7 +10,7 @@ import { runAclCommand } from "../kit/embedded/aclCommand.ts"
 import { offsetKey } from "../kit/embedded/model/groupOffsets.ts"
 import { isReadable } from "../kit/embedded/model/partitionLog.ts"
 import type { Scene } from "./scene.ts"
-import { openSite, type Site, type SiteCluster } from "./site.ts"
+import { FILE, openSite, type Site, type SiteCluster } from "./site.ts"
 
 export const ROLES = ["target", "source"] as const
 export type Role = typeof ROLES[number]
@@ -43,12 +43,9 @@ const SYNC_MS = 7_000
 
 const makeScene = (name: string, role: Role): Scene => ({
   seed: 1,
-  file: "migration",
+  site: { file: "migration", applications: ["assigns", "restricted"] },
   settings: {},
-  ...role === "target" ? { target: [name] } : { source: name, target: ["closed-acls"] },
-  isSourceOld: false,
-  hasSourceAcls: true,
-  hasGroup: true,
+  ...role === "target" ? { source: "closed-acls", target: [name] } : { source: name, target: ["closed-acls"] },
   topics: [{ name: TOPIC, partitions: PARTITIONS.length, configs: { "retention.ms": "259200000" } }]
 })
 
@@ -80,7 +77,7 @@ const followAclCommands = ({ west }: Site, report: string): void => {
 }
 
 const move = Effect.fnUntraced(function*(site: Site) {
-  const { east, file, transcript, west } = site
+  const { east, transcript, west } = site
   const execute = Effect.fnUntraced(function*(...args: ReadonlyArray<string>) {
     const { code, out } = yield* site.execute(...args)
     transcript.push(out)
@@ -95,8 +92,8 @@ const move = Effect.fnUntraced(function*(site: Site) {
   // A source that lists its accounts under numbers gets their names on the target only through the mapping.
   const accounts = { "User:billing": "User:billing", "User:shop": "User:shop" }
   if (east.acls?.listedNames.size) site.configure({ "acls.principal.mapping": accounts })
-  const check = yield* execute("check", file)
-  const mirror = yield* site.start("run", file)
+  const check = yield* execute("check", FILE)
+  const mirror = yield* site.start("run", FILE)
   yield* awaitCopy
   // By now the flow has changed the ACLs, which must not keep it from writing.
   yield* Effect.sleep(SYNC_MS)
@@ -105,15 +102,15 @@ const move = Effect.fnUntraced(function*(site: Site) {
   const status = mirror.code === null ? yield* mirror.status ?? Effect.succeed(null) : null
   // A source without ACLs has none to copy, so the operator grants the access, and vouches for it with --allow.
   if (east.acls === null) west.acls?.add(...ACCESS.map((request) => `ALLOW ${request}`))
-  const first = yield* execute("promote", file)
+  const first = yield* execute("promote", FILE)
   if (first.code !== 0) followAclCommands(site, first.out)
   const allowed = east.acls === null ? ["--allow", "clients-unknown"] : []
-  const last = first.code === 0 ? first : yield* execute("promote", file, ...allowed)
+  const last = first.code === 0 ? first : yield* execute("promote", FILE, ...allowed)
   mirror.signal("SIGTERM")
   yield* Deferred.await(mirror.exited)
   return {
     init,
-    mode: parse(site.files.get(file)!).flows[0]["group.protocol"] as string,
+    mode: parse(site.files.get(FILE)!).flows[0]["group.protocol"] as string,
     checkCode: check.code,
     guarantee: status?.flows[0]?.guarantee?.effective,
     isCopied: isCopied(site),

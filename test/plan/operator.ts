@@ -3,9 +3,9 @@ import { parseArgs } from "node:util"
 import type { CommandWords } from "../../src/flow/findings/commandText.ts"
 import type { Finding, Remedy } from "../../src/flow/findings/finding.ts"
 import { listAlternatives } from "../../src/flow/findings/remedy.ts"
+import type { Settings } from "../drill/setup.ts"
 import { growTopic } from "../kit/embedded/model/topics.ts"
 import type { Dice } from "../simulation/dice.ts"
-import type { Settings } from "./scene.ts"
 import { createByHand, type Site } from "./site.ts"
 
 const TOPIC_OPTIONS = {
@@ -21,22 +21,26 @@ const TOPIC_OPTIONS = {
 } as const
 
 /** Returns false for a command that the service rejects, or that the operator does not know. */
-const runCommand = ({ west }: Site, [tool, ...args]: CommandWords): boolean => {
+const runCommand = (site: Site, [tool, ...args]: CommandWords): boolean => {
   if (tool !== "kafka-topics.sh") return false
   const { values } = parseArgs({ args, options: TOPIC_OPTIONS })
-  const [existing, partitions] = [west.state.topics.get(values.topic), Number(values.partitions)]
+  const cluster = site[values["bootstrap-server"]!.startsWith("east") ? "east" : "west"]
+  const [existing, partitions] = [cluster.state.topics.get(values.topic), Number(values.partitions)]
   if (values.create === true) {
     const configs = Object.fromEntries((values.config ?? []).map((assignment) => assignment.split("=")))
-    return existing !== undefined || createByHand(west, values.topic, partitions, configs)
+    return existing !== undefined || createByHand(cluster, values.topic, partitions, configs)
   }
-  if (existing === undefined || west.profiles.some(({ topics }) => topics?.canGrow === false)) return false
-  growTopic(west.state, existing, partitions)
+  if (existing === undefined || cluster.profiles.some(({ topics }) => topics?.canGrow === false)) return false
+  growTopic(cluster.state, existing, partitions)
   return true
 }
 
 /** The settings that a text advises, as in "set group.protocol: consumer". */
 const readSettings = (text: string): Settings =>
-  Object.fromEntries(text.matchAll(/(?:[Ss]et|and|use) ([a-z]+(?:\.[a-z]+)+): ([\w-]+)/g).map(([, ...entry]) => entry))
+  Object.fromEntries(
+    text.matchAll(/(?:[Ss]et|and|use) ([a-z]+(?:\.[a-z]+)+|offsets): ([\w-]+)/g)
+      .map(([, key, value]) => [key, value === "true" || value === "false" ? value === "true" : value])
+  )
 
 export class Operator {
   /** The source topics that a remedy has taken out of the flow. */
@@ -51,7 +55,7 @@ export class Operator {
 
   #takeStep({ subject }: Finding, { command, text }: Remedy): boolean {
     if (command !== undefined) return runCommand(this.#site, command)
-    if (subject.kind === "topic" && text.includes("topics.exclude")) {
+    if (subject.kind === "topic" && /topics\.exclude|mirror this topic in a flow without/.test(text)) {
       this.excluded.add(subject.name)
       this.#site.exclude(subject.name)
       return true

@@ -1,6 +1,6 @@
-/** The targets that a seed can draw. Each restriction is a profile of its own, and a target has up to two of them. */
+/** The restrictions that a seed can add to a target of Kafka 4. Each is a profile of its own, and a target has up to two of them. */
 import type { ServiceProfile } from "../kit/embedded/serviceProfile.ts"
-import { SERVICES } from "./services.ts"
+import { SERVICES } from "../drill/site/services.ts"
 
 const WEEK_MS = 7 * 86_400_000
 const THREE_REPLICAS = { "default.replication.factor": "3", "min.insync.replicas": "2" }

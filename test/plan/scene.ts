@@ -1,37 +1,35 @@
-/** What a seed draws: a file, a source with topics, and a restricted target that may have some of those topics. */
+/** What a seed adds to its site: the source's topics, further settings, and restrictions of the target. */
+import type { Settings } from "../drill/setup.ts"
+import { REFUSALS } from "../drill/site/combinations.ts"
+import { drawSite, type Needs } from "../drill/site/draw.ts"
+import { findPurpose, type SiteValues, type StoredSite, storeSite, toFlowSettings } from "../drill/site/table.ts"
 import type { ServiceProfile } from "../kit/embedded/serviceProfile.ts"
 import { Dice } from "../simulation/dice.ts"
 import { PROFILES } from "./profiles.ts"
-import { SERVICES } from "./services.ts"
 
-export const FILES = ["minimal", "migration", "recovery", "aggregation", "mirrormaker"] as const
-
-export type Settings = Readonly<Record<string, string>>
+export type Configs = Readonly<Record<string, string>>
 
 export interface SourceTopic {
   readonly name: string
   readonly partitions: number
-  readonly configs?: Settings
+  readonly configs?: Configs
   /** The target has a topic under the copy's name already. If it is in use, it has an application's records. */
-  readonly onTarget?: { readonly partitions: number; readonly isInUse: boolean; readonly configs?: Settings }
+  readonly onTarget?: { readonly partitions: number; readonly isInUse: boolean; readonly configs?: Configs }
 }
 
 export interface Scene {
   /** Decides the ids, and which of several remedies the operator tries first. */
   readonly seed: number
-  /** A minimal file, one of the three that `init` writes, or MirrorMaker's. */
-  readonly file: typeof FILES[number]
-  /** The operator adds these to the flow. */
+  readonly site: Partial<StoredSite>
+  /** A second flow has the topic `returns`. Default: one. */
+  readonly flows?: SiteValues["flows"]
+  /** The operator adds these to each flow. */
   readonly settings: Settings
-  /** Names in profiles.ts. */
+  /** Names in profiles.ts, which the clusters get besides the site's values. */
   readonly target: ReadonlyArray<string>
-  /** A name in profiles.ts. It replaces the next two fields. */
   readonly source?: string
-  /** As Kafka 3, it has neither share groups nor the consumer protocol of KIP-848. */
-  readonly isSourceOld: boolean
-  readonly hasSourceAcls: boolean
-  /** An application has committed offsets on the source. */
-  readonly hasGroup: boolean
+  /** The name of the refusal that `check` must answer this site with. */
+  readonly refusal?: string
   readonly topics: ReadonlyArray<SourceTopic>
 }
 
@@ -70,7 +68,7 @@ const TRANSFORMS: Readonly<Record<string, Settings>> = {
   }
 }
 
-const TOPIC_CONFIGS: ReadonlyArray<Settings> = [
+const TOPIC_CONFIGS: ReadonlyArray<Configs> = [
   {},
   {},
   { "cleanup.policy": "compact" },
@@ -85,50 +83,59 @@ const drawTopic = (dice: Dice, name: string): SourceTopic => {
   return dice.chance(0.3) ? { ...topic, onTarget } : topic
 }
 
-const drawSettings = (dice: Dice, file: Scene["file"], isSourceOld: boolean): Settings => {
-  return {
-    ...dice.chance(0.4) && TRANSFORMS[dice.pick(Object.keys(TRANSFORMS))],
-    ...dice.chance(0.15) && { "errors.deadletterqueue.topic.name": DEAD_LETTERS, "on.record.refused": "deadletter" },
-    ...dice.chance(0.4) && { "on.target.in.use": "continue" },
-    ...file === "minimal" && dice.chance(isSourceOld ? 0.8 : 0.3) && { "group.protocol": "consumer" },
-    ...file === "minimal" && dice.chance(0.2) && { "failover.enabled": "false" },
-    ...file === "minimal" && dice.chance(0.1) && { "delivery.guarantee": "at-least-once" }
-  }
-}
+const drawSettings = (dice: Dice, { file, flows, mode, transform }: SiteValues): Settings => ({
+  ...transform === "module" && flows === "one" && TRANSFORMS[dice.pick(Object.keys(TRANSFORMS))],
+  ...mode !== "equal" && dice.chance(0.15) &&
+    { "errors.deadletterqueue.topic.name": DEAD_LETTERS, "on.record.refused": "deadletter" },
+  ...dice.chance(0.4) && { "on.target.in.use": "continue" },
+  ...mode === "at-least-once" && dice.chance(0.4) && { "group.protocol": "consumer" },
+  ...file === "written" && dice.chance(0.3) && { "failover.enabled": false }
+})
 
 /** Only the validation of a creation shows which value a service would store. */
 const isUnforeseeable = ({ apis }: ServiceProfile, { topics }: ServiceProfile): boolean =>
   apis?.missing?.includes("CreateTopics") === true &&
   (topics?.ignoresOtherConfigs === true || Object.values(topics?.limits ?? {}).some((limit) => "stored" in limit))
 
-/** Two profiles that both choose the brokers, or both have ACLs, would contradict each other. */
+/** Two profiles that both choose the brokers would contradict each other. */
 const isCompatible = (a: ServiceProfile, b: ServiceProfile): boolean =>
-  (["brokers", "acls"] as const).every((field) => a[field] === undefined || b[field] === undefined) &&
-  !isUnforeseeable(a, b) && !isUnforeseeable(b, a)
+  (a.brokers === undefined || b.brokers === undefined) && !isUnforeseeable(a, b) && !isUnforeseeable(b, a)
 
-const drawTarget = (dice: Dice): ReadonlyArray<string> => {
-  const [first, second] = [dice.pick(Object.keys(PROFILES)), dice.pick(Object.keys(PROFILES))]
-  if (dice.chance(0.1)) return []
+/** The site says whether the target has ACLs. */
+const RESTRICTIONS = Object.keys(PROFILES).filter((name) => PROFILES[name]!.acls === undefined)
+
+const drawRestrictions = (dice: Dice): ReadonlyArray<string> => {
+  const [first, second] = [dice.pick(RESTRICTIONS), dice.pick(RESTRICTIONS)]
+  if (dice.chance(0.25)) return []
   return first !== second && isCompatible(PROFILES[first]!, PROFILES[second]!) && dice.chance(0.4)
     ? [first, second]
     : [first]
 }
 
-/** A hosted service comes alone, because its profile has all of its restrictions. */
-const drawService = (dice: Dice): ReadonlyArray<string> | null =>
-  dice.chance(0.25) ? [dice.pick(Object.keys(SERVICES))] : null
+/** MirrorMaker's file would need a third cluster for two flows into one topic. */
+export const PLAN_NEEDS: Needs = { never: [{ file: ["mirrormaker"], flows: ["merged"] }] }
 
-export const drawScene = (seed: number): Scene => {
+const REFUSAL_CHANCE = 0.1
+
+export const drawScene = (seed: number, chosenRefusal?: string): Scene => {
   const dice = new Dice(seed, "scene")
-  const [file, isSourceOld] = [dice.pick(FILES), dice.chance(0.15)]
+  const refusal = chosenRefusal ?? (dice.chance(REFUSAL_CHANCE) ? dice.pick(Object.keys(REFUSALS)) : undefined)
+  const site = drawSite(seed, [PLAN_NEEDS], refusal)
+  const isForFailover = site.file === "migration" || site.file === "recovery"
+  const isRestricted = site.target === "kafka-4" && refusal === undefined
   return {
     seed,
-    file,
-    settings: drawSettings(dice, file, isSourceOld),
-    target: drawService(new Dice(seed, "service")) ?? drawTarget(new Dice(seed, "target")),
-    isSourceOld,
-    hasSourceAcls: dice.chance(0.6),
-    hasGroup: dice.chance(0.5),
+    site: storeSite(site),
+    flows: site.flows,
+    settings: {
+      ...site.file !== "minimal" && drawSettings(dice, site),
+      ...site.names === "identical" && !isForFailover && { "replication.policy": "identity" },
+      // `init` would choose a mode that works.
+      ...refusal !== undefined && findPurpose(site) !== undefined && { "group.protocol": "share" },
+      ...toFlowSettings(site)
+    },
+    target: isRestricted ? drawRestrictions(new Dice(seed, "target")) : [],
+    ...refusal !== undefined && { refusal },
     topics: ["orders", "prices"].slice(0, dice.int(1, 2)).map((name) => drawTopic(dice, name))
   }
 }

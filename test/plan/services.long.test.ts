@@ -3,7 +3,7 @@ import { assert, beforeAll, it } from "vitest"
 import { assertFields } from "../kit/assertFields.ts"
 import type { MoveOutcome, Role } from "./move.ts"
 import { assertAgrees, runPlan } from "./runPlan.ts"
-import { SERVICES } from "./services.ts"
+import { SERVICES } from "../drill/site/services.ts"
 
 type Expected = Omit<MoveOutcome, "init" | "transcript"> & {
   /** Every warning of `init`, apart from the one about client libraries. */

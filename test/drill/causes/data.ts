@@ -3,7 +3,7 @@ import { Effect } from "effect"
 import { describeRecord, readSent } from "../healthy/records.ts"
 import type { HealthySite } from "../healthy/site.ts"
 import type { Role } from "../healthy/steps.ts"
-import { GROUPS, listUnread } from "../healthy/teams.ts"
+import { listUnread } from "../healthy/teams.ts"
 import type { Violation } from "../oracle/violation.ts"
 
 const listRecords = (site: HealthySite, role: Role) =>
@@ -17,7 +17,7 @@ export const findDamage = Effect.fnUntraced(function*(site: HealthySite): Effect
     if (count === 0 && record.needsCopy) return { invariant: 6, rule: "leaves a record without its copy", detail }
     if (count > 1) return { invariant: 6, rule: "duplicates a record", detail }
   }
-  for (const group of GROUPS) {
+  for (const group of site.groups) {
     const ahead = new Set(yield* listUnread(site, "standby", group))
     const skipped = (yield* listUnread(site, "primary", group)).find((one) => copies.has(one) && !ahead.has(one))
     if (skipped === undefined) continue

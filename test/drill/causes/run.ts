@@ -6,6 +6,7 @@ import type { HealthySite } from "../healthy/site.ts"
 import type { HealthyScene } from "../healthy/steps.ts"
 import type { Result, Script } from "../history.ts"
 import type { Violation } from "../oracle/violation.ts"
+import type { SiteStep } from "../site/steps.ts"
 import type { Cause, Repair } from "./cause.ts"
 import { findDamage } from "./data.ts"
 import { type Advice, followAdvice } from "./operator.ts"
@@ -20,7 +21,7 @@ export interface CauseStep {
   readonly watchMs: number
 }
 
-export type CauseHistory = Script<HealthyScene, CauseStep>
+export type CauseHistory = Script<HealthyScene, CauseStep | SiteStep>
 
 /** The first failover check has ended by then. */
 const WARM_UP_MS = 20_000
@@ -129,7 +130,7 @@ const judgeData = Effect.fnUntraced(function*({ fail, site }: Trial) {
   }
 })
 
-const runStep = Effect.fnUntraced(function*(site: HealthySite, { name, watchMs }: CauseStep) {
+const runCause = Effect.fnUntraced(function*(site: HealthySite, { name, watchMs }: CauseStep) {
   const cause = CAUSES[name]!
   const trial: Trial = {
     site,
@@ -149,5 +150,8 @@ const runStep = Effect.fnUntraced(function*(site: HealthySite, { name, watchMs }
   if (yield* judgeRemedies(trial, repair)) yield* judgeData(trial)
   return true
 })
+
+const runStep = (site: HealthySite, step: CauseStep | SiteStep): Effect.Effect<boolean> =>
+  step.do === "cause" ? runCause(site, step) : Effect.as(site.shared.change(step), true)
 
 export const runCauses = (history: CauseHistory, stage: Stage): Promise<Result> => runSite(history, stage, runStep)

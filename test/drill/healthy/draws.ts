@@ -2,6 +2,10 @@
 import { Dice } from "../../simulation/dice.ts"
 import { drawBudgets } from "../budgets.ts"
 import { type Settings, without } from "../setup.ts"
+import { drawSite, simplifySite } from "../site/draw.ts"
+import { insertSiteSteps, ORDINARY_CHANGES } from "../site/steps.ts"
+import { isMasked, readSite, type SiteValues, storeSite, toFlowSettings } from "../site/table.ts"
+import { HEALTHY, listNeeds } from "../themes.ts"
 import type { HealthyHistory } from "./run.ts"
 import {
   type Change,
@@ -16,6 +20,7 @@ import {
   LOG_CHANGES,
   MINUTE_MS,
   MODULE_CHANGES,
+  plansFailover,
   type Race,
   type Role,
   type Storage,
@@ -23,25 +28,12 @@ import {
   type TopicShape
 } from "./steps.ts"
 
-const AT_LEAST_ONCE = { "delivery.guarantee": "at-least-once" }
 /** With prefixed names, such a flow plans no failover. */
 const NO_MAP = { "offset.map.enabled": false, "sync.group.offsets.enabled": false, "sync.topic.acls.enabled": false }
-const EQUAL = { offsets: "equal", "group.protocol": "consumer" }
-
-const MODES: ReadonlyArray<Settings> = [
-  AT_LEAST_ONCE,
-  AT_LEAST_ONCE,
-  EQUAL,
-  EQUAL,
-  NO_MAP,
-  { ...AT_LEAST_ONCE, ...NO_MAP, "group.protocol": "consumer" },
-  { ordering: "none", "group.protocol": "share" }
-]
 
 const VARIATIONS: ReadonlyArray<readonly [chance: number, Settings]> = [
   // A history then needs less time.
   [0.65, { "sync.topic.configs.interval.seconds": 10 }],
-  [0.4, { "group.protocol": "consumer" }],
   [0.1, { "tasks.max": 2 }],
   [0.2, { "sync.topic.deletes": true }]
 ]
@@ -92,28 +84,32 @@ const drawStorage = (dice: Dice): Storage => ({
   offsetsPerSegment: dice.pick([1, 4, 10, 1000])
 })
 
-const drawNaming = (dice: Dice, mode: Settings): HealthyScene["naming"] => {
-  if ("offset.map.enabled" in mode) return "prefix"
-  if (!dice.chance(0.15)) return undefined
-  return !hasEqualOffsets(mode) && dice.chance(0.5) ? "router" : "prefix"
+const drawSettings = (dice: Dice, { file, mode, names, transform }: SiteValues): Settings => {
+  const mayChangeRecords = mode !== "equal"
+  const varied = VARIATIONS.filter(([chance]) => dice.chance(chance)).map(([, one]) => one)
+  return Object.assign(
+    {},
+    ...varied,
+    mode === "at-least-once" && dice.chance(0.4) && { "group.protocol": "consumer" },
+    mode === "share" && dice.chance(0.08) && { ordering: "none", "group.protocol": "share" },
+    mayChangeRecords && file === "written" && names === "prefixed" && dice.chance(0.5) && NO_MAP,
+    dice.chance(transform === "none" ? 0.15 : 0.25) &&
+      { "schemas.mode": mayChangeRecords && dice.chance(0.7) ? "translate-ids" : "preserve-ids" }
+  ) as Settings
 }
 
-export const drawScene = (dice: Dice, seed: number): HealthyScene => {
-  const mode = dice.chance(0.3) ? dice.pick(MODES) : {}
-  const mayChangeRecords = !hasEqualOffsets(mode)
-  const schemas = dice.chance(0.15) &&
-    { "schemas.mode": mayChangeRecords && dice.chance(0.7) ? "translate-ids" : "preserve-ids" }
-  const varied = VARIATIONS.filter(([chance]) => dice.chance(chance)).map(([, one]) => one)
-  const settings = Object.assign({}, ...varied, mode, schemas) as Settings
-  const naming = drawNaming(dice, mode)
+export const drawScene = (dice: Dice, seed: number, site: SiteValues): HealthyScene => {
+  const settings = { ...site.file !== "minimal" && drawSettings(dice, site), ...toFlowSettings(site) }
+  const hasModule = site.transform === "module"
   // A file from `init` is for a failover, which needs the topics' names.
-  const mayUseInit = naming === undefined
+  const isRouted = hasModule && site.names === "identical" && site.file === "written" && dice.chance(0.4)
+  const naming = isRouted ? "router" : site.names === "prefixed" ? "prefix" : undefined
   const flow: FlowScene = {
     layout: "healthy",
-    ...mayUseInit && dice.chance(0.75) && { init: dice.pick(["migration", "recovery"] as const) },
+    site: storeSite(site),
     settings,
     ...naming && { naming },
-    transforms: mayChangeRecords && dice.chance(0.3) ? drawChanges(dice) : [],
+    transforms: site.transform === "none" ? [] : ["site", ...hasModule ? drawChanges(dice) : []],
     processes: dice.pick([1, 1, 1, 1, 1, 1, 1, 2, 2, 3]),
     brokers: dice.pick([1, 1, 3]),
     hasDefaultTimeouts: true,
@@ -191,10 +187,13 @@ export const drawDays = (drawing: Drawing, count: number): ReadonlyArray<Healthy
   ]).flat()
 }
 
-const drawEdit: Draw = ({ dice }) => [
-  { do: "transform", to: dice.chance(0.4) ? [] : drawChanges(dice), by: dice.pick(["restart", "reload"] as const) },
-  ...dice.chance(0.5) ? [drawUpgrade(dice)] : []
-]
+const drawEdit: Draw = ({ dice, scene }) => {
+  const to = [...scene.transforms.filter((change) => change === "site"), ...dice.chance(0.4) ? [] : drawChanges(dice)]
+  return [
+    { do: "transform", to, by: dice.pick(["restart", "reload"] as const) },
+    ...dice.chance(0.5) ? [drawUpgrade(dice)] : []
+  ]
+}
 
 const drawMove: Draw = ({ dice }) => [{ do: "move", ...dice.chance(0.5) && { race: drawRace(dice, 120) } }]
 
@@ -202,13 +201,14 @@ const drawSteps: Draw = (drawing) => {
   const { dice, scene } = drawing
   const days = (min: number, max: number) => drawDays(drawing, dice.int(min, max))
   // `promote` compares the copies with what the present transforms would write, so no move follows an edit.
-  if (!hasEqualOffsets(scene.settings) && dice.chance(scene.transforms.length > 0 ? 0.55 : 0.08)) {
+  const mayEdit = !hasEqualOffsets(scene.settings) && !isMasked(readSite(scene))
+  if (mayEdit && dice.chance(scene.transforms.length > 0 ? 0.55 : 0.08)) {
     return [...days(2, 4), ...drawEdit(drawing), ...days(3, 5)]
   }
   if (isReversible(scene) && dice.chance(0.65)) {
     return [...days(1, 4), ...drawMove(drawing), ...days(0, 3), ...drawMove(drawing), ...days(3, 5)]
   }
-  return [...days(6, 10), ..."offset.map.enabled" in scene.settings ? [] : drawMove(drawing)]
+  return [...days(6, 10), ...plansFailover(scene) ? drawMove(drawing) : []]
 }
 
 const SIZE_LIMIT_BYTES = 1500
@@ -232,19 +232,22 @@ const addCompanyTopics = (dice: Dice, scene: HealthyScene): HealthyScene => {
 
 export const drawHealthy = (seed: number): HealthyHistory => {
   const dice = new Dice(seed, "healthy")
-  const scene = addCompanyTopics(new Dice(seed, "company"), drawScene(dice, seed))
+  const site = drawSite(seed, listNeeds(HEALTHY))
+  const scene = addCompanyTopics(new Dice(seed, "company"), drawScene(dice, seed, site))
   const steps = drawSteps({ dice, scene, topics: [...scene.topics] })
-  return { about: "healthy", seed, setup: scene, steps }
+  return { about: HEALTHY, seed, setup: scene, steps: insertSiteSteps(seed, site, ORDINARY_CHANGES, steps) }
 }
 
 /** Scenes that are one step closer to the defaults. */
 export const simplifyHealthyScene = (scene: HealthyScene): ReadonlyArray<HealthyScene> => [
+  ...simplifySite(scene),
   ...scene.processes > 1 ? [{ ...scene, processes: 1 }] : [],
   ...(scene.brokers ?? 1) > 1 ? [{ ...scene, brokers: 1 }] : [],
   ...Object.keys(scene.budgets ?? {}).length > 0 ? [{ ...scene, budgets: {} }] : [],
   ...scene.topics.length > 1
     ? scene.topics.map((_, index) => ({ ...scene, topics: scene.topics.toSpliced(index, 1) }))
     : [],
-  ...scene.transforms.map((_, index) => ({ ...scene, transforms: scene.transforms.toSpliced(index, 1) })),
+  ...scene.transforms.filter((change) => change !== "site" || readSite(scene).transform === "none")
+    .map((change) => ({ ...scene, transforms: scene.transforms.filter((other) => other !== change) })),
   ...Object.keys(scene.settings).map((key) => ({ ...scene, settings: without(scene.settings, key) }))
 ]

@@ -154,6 +154,7 @@ const judgeScreens = (site: HealthySite, screens: ReadonlyArray<Screen>): void =
 export const scrape = Effect.fnUntraced(function*(site: HealthySite) {
   judgeNewCopies(site)
   judgeReplays(site)
+  site.shared.judge()
   const symptoms = listUnmirrored(site).filter(lacksCopy).map((record): Symptom => ({
     rule: "a record does not arrive",
     subject: describeRecord(record),

@@ -5,12 +5,13 @@ import { type Side, SIDES } from "../clusters.ts"
 import type { FlowReport } from "../invocation.ts"
 import type { Process } from "../process.ts"
 import { FILE, type Settings } from "../setup.ts"
+import { findPurpose } from "../site/table.ts"
 import { armRace } from "./logChanges.ts"
 import { converge, expect } from "./monitor.ts"
 import { describeRecord, judgeNewCopies, lacksCopy, listUnmirrored, readSent } from "./records.ts"
 import type { HealthySite } from "./site.ts"
 import { type HealthyStepOf, isExactlyOnce, isReversible, keepsOrder } from "./steps.ts"
-import { consume, GROUPS, listAssigned, listUnread, produce, startApplications, stopApplications } from "./teams.ts"
+import { consume, listAssigned, listUnread, produce, startApplications, stopApplications } from "./teams.ts"
 import { isLeftOut, toTransformSettings } from "./transforms.ts"
 
 const FIRST_FILE = "/etc/onceover/first.yaml"
@@ -49,33 +50,37 @@ const finish = Effect.fnUntraced(function*(site: HealthySite, command: Process) 
 
 export const startCommand = (site: HealthySite, ...args: ReadonlyArray<string>) => site.launch(`c${site.next()}`, args)
 
-/** JSON is YAML. */
 export const writeFile = (site: HealthySite): void => {
   const { files, scene } = site
   const first: { readonly flows: readonly [Settings] } | null = parse(files.get(FIRST_FILE) ?? "")
   const toCluster = (side: Side) => ({
     "bootstrap.servers": site.embedded[side].bootstrap,
+    ...site.shared.readLogin(side),
     ..."schemas.mode" in scene.settings && { "schema.registry.url": `http://${side}` },
     ...site.laterClusterSettings[side]
   })
   const flow = {
     ...first?.flows[0] ?? PLAIN_FLOW,
-    ...scene.naming === "prefix" && { "replication.policy": "default" },
+    "replication.policy": scene.naming === "prefix" ? "default" : "identity",
     ...scene.settings,
     ...site.laterSettings,
     ...toTransformSettings(scene, site.transforms)
   }
   const clusters = Object.fromEntries(SIDES.map((side) => [side, toCluster(side)]))
-  files.set(FILE, JSON.stringify({ ...first, clusters, flows: scene.hasOtherFlow ? [flow, OTHER_FLOW] : [flow] }))
+  files.set(FILE, site.shared.render({ ...first, clusters, flows: scene.hasOtherFlow ? [flow, OTHER_FLOW] : [flow] }))
+  site.shared.access!.grantUncopied()
 }
 
 export const writeFirstFile = Effect.fnUntraced(function*(site: HealthySite) {
-  const { init, settings } = site.scene
-  if (init !== undefined) {
+  const { scene: { settings }, shared } = site
+  const purpose = findPurpose(shared.values)
+  if (purpose !== undefined) {
     const args = [
       ...["--source", site.embedded.east.bootstrap, "--source-alias", "east"],
       ...["--target", site.embedded.west.bootstrap, "--target-alias", "west"],
-      ...["--for", init, "--out", FIRST_FILE],
+      ...["--for", purpose, "--out", FIRST_FILE],
+      ...shared.passLogin("source", "east"),
+      ...shared.passLogin("target", "west"),
       ...settings["offsets"] === "equal" ? ["--offsets", "equal"] : []
     ]
     yield* finish(site, yield* startCommand(site, "init", ...args))
@@ -115,6 +120,13 @@ export const restart = Effect.fnUntraced(function*(site: HealthySite, isKilled =
   }
 })
 
+/** Rolls out a file that the site's change has altered. */
+export const deploy = Effect.fnUntraced(function*(site: HealthySite) {
+  site.editedAtMs = site.nowMs
+  writeFile(site)
+  yield* restart(site)
+})
+
 export const editTransforms = Effect.fnUntraced(function*(site: HealthySite, { by, to }: HealthyStepOf<"transform">) {
   const before = site.transforms
   site.transforms = to
@@ -133,7 +145,7 @@ export const editTransforms = Effect.fnUntraced(function*(site: HealthySite, { b
 
 /** Of the records that both clusters have, each group must have the same ones left to read. */
 const judgeGroups = Effect.fnUntraced(function*(site: HealthySite) {
-  for (const group of GROUPS) {
+  for (const group of site.groups) {
     const before = new Set(yield* listUnread(site, "primary", group))
     const after = new Set(yield* listUnread(site, "standby", group))
     const [onPrimary, onStandby] = (["primary", "standby"] as const).map((role) =>
@@ -162,7 +174,7 @@ const isReordered = (site: HealthySite, partitions = site.listPartitions("primar
 /** `--allow` covers every group, so it would hide a false alarm. */
 const judgeRereads = (site: HealthySite, command: Process): void => {
   for (const { message, subject } of listFindings(command).filter(({ code }) => code === "group-rereads")) {
-    const group = GROUPS.find(({ name }) => name === subject.name)
+    const group = site.groups.find(({ name }) => name === subject.name)
     const partitions = group === undefined
       ? site.listPartitions("primary").filter(({ topic }) => topic === site.abandonedGroups.get(subject.name))
       : listAssigned(site, "primary", group)
@@ -219,6 +231,7 @@ export const move = Effect.fnUntraced(function*(site: HealthySite, { race }: Hea
     record.isMirrored = true
   }
   yield* judgeGroups(site)
+  site.judgeAccess()
   if (!isReversible(site.scene)) return false
   for (const at of site.listPartitions("primary")) {
     site.readOffsets.set(site.log("primary", at), site.log("primary", at).endOffset)

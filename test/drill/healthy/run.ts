@@ -62,6 +62,8 @@ const passNight = Effect.fnUntraced(function*(site: HealthySite) {
 
 const runStep = Effect.fnUntraced(function*(site: HealthySite, step: Exclude<HealthyStep, { do: "move" }>) {
   switch (step.do) {
+    case "changeSite":
+      return yield* site.shared.change(step)
     case "traffic":
       Teams.produce(site)
       return yield* Teams.consume(site)
@@ -116,9 +118,10 @@ export const runHealthyStep = (site: HealthySite, step: HealthyStep): Effect.Eff
   step.do === "move" ? move(site, step) : Effect.as(runStep(site, step), true)
 
 const startSite = Effect.fnUntraced(function*(site: HealthySite) {
-  for (const client of Object.values(site.clients)) {
-    yield* client.startAtEarliest(Teams.WORKERS.name)
-    yield* client.setConfig(Teams.WORKERS.name, "share.isolation.level", "read_committed", GROUP_RESOURCE)
+  const [, workers] = site.groups
+  for (const client of workers.kind === "share" ? Object.values(site.clients) : []) {
+    yield* client.startAtEarliest(workers.name)
+    yield* client.setConfig(workers.name, "share.isolation.level", "read_committed", GROUP_RESOURCE)
   }
   if (site.scene.brokers === 3) {
     for (const side of SIDES) site.embedded[side].configure("broker", "", REPLICATED)
@@ -131,6 +134,7 @@ const startSite = Effect.fnUntraced(function*(site: HealthySite) {
   }
   if (site.scene.hasOtherFlow) site.cluster("primary").createTopic(OTHER_TOPIC)
   yield* writeFirstFile(site)
+  site.shared.open()
   yield* startServices(site)
   yield* Effect.sleep(SCRAPE_INTERVAL_MS)
   yield* awaitCopies(site)

@@ -4,15 +4,19 @@ import type { Log } from "../../kit/embedded/model/partitionLog.ts"
 import { settingOf } from "../../kit/embedded/model/settings.ts"
 import { RegistryDouble } from "../../kit/registry.ts"
 import { Dice } from "../../simulation/dice.ts"
-import type { Client, Member, TopicPartition } from "../client.ts"
+import type { Client, Group, Member, TopicPartition } from "../client.ts"
 import type { Clusters, EmbeddedCluster, Side } from "../clusters.ts"
 import { Network } from "../network.ts"
 import { type Machine, Process } from "../process.ts"
-import type { Settings } from "../setup.ts"
+import { findWorkersKind, type Settings } from "../setup.ts"
+import type { SiteTopic } from "../site/access.ts"
+import { SharedSite } from "../site/sharedSite.ts"
+import { readSite } from "../site/table.ts"
 import { Transcript } from "../transcript.ts"
+import { deploy } from "./operator.ts"
 import type { SentRecord } from "./records.ts"
 import type { Change, HealthyScene, Role, TopicShape } from "./steps.ts"
-import { nameCopy } from "./transforms.ts"
+import { NAMED_TOPICS, nameCopy } from "./transforms.ts"
 
 type BySide<A> = Readonly<Record<Side, A>>
 
@@ -23,6 +27,9 @@ export class HealthySite extends Transcript implements Machine {
   readonly clusters: Clusters
   readonly embedded: BySide<EmbeddedCluster>
   readonly clients: BySide<Client>
+  readonly shared: SharedSite
+  /** `billing`, which has a member, and `workers`. */
+  readonly groups: readonly [Group, Group]
   readonly registries = { east: new RegistryDouble(), west: new RegistryDouble() }
   readonly network = new Network(this.elapsedMs)
   readonly down = new Set<string>()
@@ -52,6 +59,8 @@ export class HealthySite extends Transcript implements Machine {
   killedAtMs = -Infinity
   /** The member of the consumer group. Null while the applications are stopped. */
   member: Member | null = null
+  /** A command has begun to move or pause a topic. */
+  hasMoved = false
   /** False from a promotion until its `reverse`. */
   isProtected = true
   /** The themes `injured` and `causes` judge the site by their own rules. */
@@ -68,6 +77,18 @@ export class HealthySite extends Transcript implements Machine {
     this.clients = clients
     this.dice = new Dice(seed, "applications")
     this.transforms = scene.transforms
+    this.groups = [{ name: "billing", kind: "consumer" }, { name: "workers", kind: findWorkersKind(scene) }]
+    this.shared = new SharedSite(readSite(scene), seed, this.embedded, {
+      named: NAMED_TOPICS,
+      isCareful: true,
+      takesTopics: !("topics" in scene.settings),
+      files: this.files,
+      nameCopy: (topic) => nameCopy(scene, topic),
+      isAtHome: () => !this.hasMoved,
+      deploy: Effect.suspend(() => deploy(this)),
+      note: (text) => this.note(text),
+      fail: (violation) => this.fail(violation)
+    })
   }
 
   get standby(): Side {
@@ -90,6 +111,17 @@ export class HealthySite extends Transcript implements Machine {
   /** Everything else calls a topic by its name on east. */
   nameOn(role: Role, topic: string): string {
     return this[role] === "east" ? topic : nameCopy(this.scene, topic)
+  }
+
+  toSiteTopic(name: string): SiteTopic {
+    return { home: "east", name, copy: nameCopy(this.scene, name) }
+  }
+
+  /** Call it after a planned promotion, while `primary` is still the old one. */
+  judgeAccess(): void {
+    for (const name of this.topics.keys()) {
+      this.shared.access!.judgeMove(this.toSiteTopic(name), this.standby, "promote", true)
+    }
   }
 
   /** Of one topic, or of all the teams' topics. */
@@ -124,6 +156,7 @@ export class HealthySite extends Transcript implements Machine {
 
   launch(name: string, args: ReadonlyArray<string>): Effect.Effect<Process> {
     const process = new Process(this, name, args)
+    this.hasMoved ||= args[0] === "promote" || args[0] === "pause"
     process.beforeRequest = (api, side) =>
       LOG_READS.has(api) ? Effect.sync(() => this.races[side]?.shift()?.()) : Effect.void
     this.note(`${name}: onceover ${args.join(" ")}`)

@@ -1,6 +1,7 @@
 /** The scene and the steps of the theme `healthy`, as data. A step does nothing if its topic does not exist. */
 import type { Side, StageOptions } from "../clusters.ts"
 import type { Settings } from "../setup.ts"
+import type { SiteStep } from "../site/steps.ts"
 
 export const MINUTE_MS = 60_000
 export const HOUR_MS = 60 * MINUTE_MS
@@ -34,7 +35,8 @@ export interface TopicShape {
 
 /** What the module does to some records. */
 export const MODULE_CHANGES = ["key", "value", "timestamp", "headers", "drop"] as const
-export type Change = typeof MODULE_CHANGES[number] | "mask" | "filter"
+/** `site` stands for the transform that the site has drawn, which no edit removes. */
+export type Change = typeof MODULE_CHANGES[number] | "mask" | "filter" | "site"
 
 /** How a cluster applies retention. */
 export interface Storage {
@@ -44,8 +46,7 @@ export interface Storage {
 
 export interface HealthyScene extends Omit<StageOptions, "seed"> {
   readonly layout: "healthy" | "injured" | "causes"
-  /** `onceover init` writes the file for this purpose, and `settings` are added to it. */
-  readonly init?: "migration" | "recovery"
+  /** They are added to the site's file. */
   readonly settings: Settings
   /** By default, a copy has the name of its source topic. */
   readonly naming?: "prefix" | "router" | undefined
@@ -69,6 +70,7 @@ export interface Race {
 }
 
 export type HealthyStep =
+  | SiteStep
   /** The producers write, and the groups read. */
   | { readonly do: "traffic" }
   | { readonly do: "wait"; readonly ms: number }
@@ -105,8 +107,11 @@ export const isExactlyOnce = ({ settings }: FlowScene): boolean => settings["del
 export const keepsOrder = (scene: FlowScene): boolean =>
   scene.settings["group.protocol"] === "consumer" || (isExactlyOnce(scene) && scene.settings["ordering"] !== "none")
 
+export const plansFailover = ({ settings, site }: FlowScene): boolean =>
+  settings["offset.map.enabled"] !== false && site?.file !== "aggregation"
+
 /** As docs/reference/cli.md lists it. */
 export const isReversible = (scene: FlowScene): boolean =>
   isExactlyOnce(scene) && scene.naming === undefined && scene.transforms.length === 0 &&
-  scene.settings["offsets"] !== "equal" && scene.settings["offset.map.enabled"] !== false &&
+  scene.settings["offsets"] !== "equal" && plansFailover(scene) &&
   keepsOrder(scene) && scene.settings["schemas.mode"] !== "preserve-ids"

@@ -5,15 +5,14 @@ import { encodeBatch } from "../../kit/batches.ts"
 import { appendBatch, appendMarker, lastStableOffset } from "../../kit/embedded/model/partitionLog.ts"
 import { growTopic } from "../../kit/embedded/model/topics.ts"
 import type { Group, TopicPartition } from "../client.ts"
+import { FILE } from "../setup.ts"
+import { markValue } from "../site/leaks.ts"
+import { isMasked } from "../site/table.ts"
 import { findSent, ID_HEADER, readCommitted, readSent } from "./records.ts"
 import type { HealthySite } from "./site.ts"
 import { MINUTE_MS, type Role, type TopicShape } from "./steps.ts"
 import { purge } from "./storage.ts"
 import { isLeftOut, KEYS } from "./transforms.ts"
-
-const BILLING: Group = { name: "billing", kind: "consumer" }
-export const WORKERS: Group = { name: "workers", kind: "share" }
-export const GROUPS = [BILLING, WORKERS]
 
 const LARGE_RECORD_BYTES = 12_000
 
@@ -40,7 +39,8 @@ const encodeSchemaId = (site: HealthySite, topic: string): Buffer => {
 
 const drawRecord = (site: HealthySite, shape: TopicShape, id: number, ageMs: number): Rec => {
   const key = site.dice.pick(KEYS)
-  const text = JSON.stringify({ id, secret: "s", notes: "n".repeat(shape.hasLargeBatches ? LARGE_RECORD_BYTES : 0) })
+  const secret = isMasked(site.shared.values) ? markValue(site.primary, id) : "s"
+  const text = JSON.stringify({ id, secret, notes: "n".repeat(shape.hasLargeBatches ? LARGE_RECORD_BYTES : 0) })
   const isTombstone = shape.isCompacted === true && site.dice.chance(0.15)
   return {
     offset: 0,
@@ -106,9 +106,9 @@ export const readPositions = (site: HealthySite, role: Role, group: Group) =>
     return offsets.find(({ partition, topic }) => topic === name && partition === at.partition)?.offset ?? 0
   })
 
-/** The share group reads only the first topic. */
-export const listAssigned = (site: HealthySite, role: Role, { kind }: Group): ReadonlyArray<TopicPartition> =>
-  site.listPartitions(role, kind === "share" ? site.scene.topics[0]!.name : undefined)
+/** `workers` reads only the first topic. */
+export const listAssigned = (site: HealthySite, role: Role, { name }: Group): ReadonlyArray<TopicPartition> =>
+  site.listPartitions(role, name === "workers" ? site.scene.topics[0]!.name : undefined)
 
 export const listUnread = (site: HealthySite, role: Role, group: Group) =>
   Effect.map(
@@ -127,7 +127,8 @@ const noteConsumed = (site: HealthySite, at: TopicPartition, end: number): void 
 
 /** Each group reads all but at most two records of each partition. */
 export const consume = Effect.fnUntraced(function*(site: HealthySite) {
-  for (const group of GROUPS) {
+  for (const group of site.groups) {
+    const isBilling = group === site.groups[0]
     const findPosition = yield* readPositions(site, "primary", group)
     for (const at of listAssigned(site, "primary", group)) {
       const log = site.log("primary", at)
@@ -135,20 +136,20 @@ export const consume = Effect.fnUntraced(function*(site: HealthySite) {
       const offset = unread[unread.length - site.dice.pick([0, 0, 1, 2])]?.offset ?? lastStableOffset(log)
       if (offset === findPosition(at)) continue
       site.note(`    ${group.name} commits ${at.topic}-${at.partition}@${offset}`, true)
-      yield* site.clients[site.primary].commit(group, site.member!, at, offset)
-      if (group === BILLING) noteConsumed(site, at, offset)
+      yield* site.clients[site.primary].commit(group, isBilling ? site.member! : undefined, at, offset)
+      if (isBilling) noteConsumed(site, at, offset)
     }
   }
 })
 
 export const startApplications = Effect.fnUntraced(function*(site: HealthySite) {
-  site.member = yield* site.clients[site.primary].join(BILLING.name, site.scene.topics.map(({ name }) => name))
+  site.member = yield* site.clients[site.primary].join(site.groups[0].name, site.scene.topics.map(({ name }) => name))
 })
 
 export const stopApplications = Effect.fnUntraced(function*(site: HealthySite) {
   const member = site.member!
   site.member = null
-  yield* site.clients[site.primary].leave(BILLING.name, member)
+  yield* site.clients[site.primary].leave(site.groups[0].name, member)
 })
 
 export const evolveSchema = (site: HealthySite, topic: string): void => {
@@ -183,6 +184,8 @@ export const createTopic = (site: HealthySite, shape: TopicShape): void => {
     site.cluster(role).createTopic(site.nameOn(role, name), { partitions, settings })
   }
   site.topics.set(name, shape)
+  site.shared.access!.addTopic({ ...site.toSiteTopic(name), home: site.primary })
+  if (site.files.has(FILE)) site.shared.access!.grantUncopied()
   create("primary")
   if (appendTime === "standby" || appendTime === "both") create("standby")
   evolveSchema(site, name)

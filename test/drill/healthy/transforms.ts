@@ -4,9 +4,18 @@
  */
 import type { ProvidedTransform } from "../../../src/mirror/transforms/provided.ts"
 import type { Settings } from "../setup.ts"
+import type { NamedTopics } from "../site/transforms.ts"
 import { type Change, type HealthyScene, MODULE_CHANGES } from "./steps.ts"
 
 export const KEYS = ["filtered", "dropped", "plain", "changed-1", "changed-2", "changed-3"]
+
+/** The names that the themes on this site give their topics, and what the oracle needs of a masked copy. */
+export const NAMED_TOPICS: NamedTopics = {
+  pattern: "orders|payments|clicks|traces|events|settings|counts-repartition|topic[0-9]+|hr[.]payroll",
+  keep: ["id", "notes"],
+  headers: ["id"],
+  hashed: []
+}
 
 export const isLeftOut = (changes: ReadonlyArray<Change>, key: string): boolean =>
   (key === "filtered" && changes.includes("filter")) || (key === "dropped" && changes.includes("drop"))

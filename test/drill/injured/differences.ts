@@ -6,7 +6,7 @@ import type { Group, TopicPartition } from "../client.ts"
 import { describeRecord, findSent, readCommitted, readSent, type SentRecord } from "../healthy/records.ts"
 import type { HealthySite } from "../healthy/site.ts"
 import { isExactlyOnce, MINUTE_MS, type Role } from "../healthy/steps.ts"
-import { GROUPS, listAssigned, readPositions } from "../healthy/teams.ts"
+import { listAssigned, readPositions } from "../healthy/teams.ts"
 import { isLeftOut } from "../healthy/transforms.ts"
 import { APPLICATION, STRAY } from "./harms.ts"
 
@@ -126,7 +126,7 @@ export const compareTopics = (site: HealthySite): ReadonlyArray<Difference> =>
   )
 
 const listGroups = (site: HealthySite): ReadonlyArray<readonly [Group, ReadonlyArray<TopicPartition>]> => [
-  ...GROUPS.map((group) => [group, listAssigned(site, "primary", group)] as const),
+  ...site.groups.map((group) => [group, listAssigned(site, "primary", group)] as const),
   ...[...site.abandonedGroups].map(([name, topic]) =>
     [{ name, kind: "consumer" }, site.listPartitions("primary", topic)] as const
   )

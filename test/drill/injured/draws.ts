@@ -2,7 +2,19 @@
 import { Dice } from "../../simulation/dice.ts"
 import { SIDES } from "../clusters.ts"
 import { drawDays, type Drawing, drawScene } from "../healthy/draws.ts"
-import { DAY_MS, type HealthyScene, HOUR_MS, isReversible, keepsOrder, MINUTE_MS } from "../healthy/steps.ts"
+import {
+  DAY_MS,
+  type HealthyScene,
+  HOUR_MS,
+  isReversible,
+  keepsOrder,
+  MINUTE_MS,
+  plansFailover
+} from "../healthy/steps.ts"
+import { drawSite } from "../site/draw.ts"
+import { insertSiteSteps, ORDINARY_CHANGES } from "../site/steps.ts"
+import type { SiteValues } from "../site/table.ts"
+import { INJURED, listNeeds, PLAIN_ACCESS } from "../themes.ts"
 import { replaceLastInspection } from "./groupMove.ts"
 import type { InjuredHistory } from "./run.ts"
 import { type Harm, type InjuredStep, isHarm } from "./steps.ts"
@@ -76,11 +88,14 @@ const HARMS: ReadonlyArray<DrawHarm> = [
   ({ dice }, topic) => [{ do: "compactCopy", topic, holdMs: drawHoldMs(dice) }],
   ({ dice }, topic) => [{ do: "loadOld", topic, ageMs: dice.pick([30 * MINUTE_MS, 2 * DAY_MS]) }],
   ({ dice }, topic) => [{ do: "loadOld", topic, ageMs: dice.pick([30 * MINUTE_MS, 2 * DAY_MS]) }],
-  ({ dice }, topic) => [{ do: "denyMirror", topic, isNew: dice.chance(0.5) }],
-  ({ dice }, topic) => [{ do: "omitGrant", topic, isOpen: dice.chance(0.4) }],
   stray,
   (_, topic) => [{ do: "readHistory", topic }],
   ({ dice }, topic) => [{ do: "resetOnStandby", topic, to: dice.pick(["earliest", "latest"] as const) }]
+]
+
+const ACCESS_HARMS: ReadonlyArray<DrawHarm> = [
+  ({ dice }, topic) => [{ do: "denyMirror", topic, isNew: dice.chance(0.5) }],
+  ({ dice }, topic) => [{ do: "omitGrant", topic, isOpen: dice.chance(0.4) }]
 ]
 
 /** An act, and the harm that is most likely to hide behind it. */
@@ -122,7 +137,7 @@ const moveIntoWait = (harm: Harm): InjuredStep => ({
   meanwhile: harm.do === "compactCopy" ? { do: "leaveCompacted", topic: harm.topic } : harm
 })
 
-const drawSteps = (drawing: Drawing): Steps => {
+const drawSteps = (drawing: Drawing, harms: ReadonlyArray<DrawHarm>): Steps => {
   const { dice, scene } = drawing
   const mayReverse = isReversible(scene)
   const before = [...drawDays(drawing, dice.int(0, 3)), { do: "traffic" } as const]
@@ -135,7 +150,7 @@ const drawSteps = (drawing: Drawing): Steps => {
   const mayCompact = keepsOrder(scene) && scene.settings["offsets"] !== "equal"
   const [pairedAct, pairedHarm] = !isCompacted && dice.chance(0.5) ? dice.pick(PAIRS) : []
   const act = pairedAct?.(drawing, topic) ?? (dice.chance(0.65) ? drawAct(drawing, topic) : [])
-  const anyHarm = mayCompact && dice.chance(0.15) ? purgeCompacted : dice.pick(HARMS)
+  const anyHarm = mayCompact && dice.chance(0.15) ? purgeCompacted : dice.pick(harms)
   const harm = (pairedHarm !== undefined && dice.chance(0.7) ? pairedHarm : anyHarm)(drawing, topic)
   // A move may come between the act and the harm.
   const move = mayReverse && dice.chance(0.3) ? [drawInspection(dice, true), { do: "traffic" } as const] : []
@@ -153,16 +168,19 @@ const drawSteps = (drawing: Drawing): Steps => {
 }
 
 /** A flow without the offset map moves no group, so the theme `healthy` does not promote it either. */
-const drawPromotableScene = (dice: Dice, seed: number): HealthyScene => {
-  const scene = drawScene(dice, seed)
-  return "offset.map.enabled" in scene.settings ? drawPromotableScene(dice, seed) : scene
+const drawPromotableScene = (dice: Dice, seed: number, site: SiteValues): HealthyScene => {
+  const scene = drawScene(dice, seed, site)
+  return plansFailover(scene) ? scene : drawPromotableScene(dice, seed, site)
 }
 
 export const drawInjured = (seed: number): InjuredHistory => {
   const dice = new Dice(seed, "injured")
-  const healthy = drawPromotableScene(dice, seed)
+  const isAboutAccess = dice.chance(0.15)
+  const site = drawSite(seed, [...listNeeds(INJURED), isAboutAccess ? PLAIN_ACCESS : {}])
+  const healthy = drawPromotableScene(dice, seed, site)
   const settings = { ...healthy.settings, ...dice.chance(0.15) && PINNED }
   const scene: HealthyScene = { ...healthy, layout: "injured", settings }
-  const steps = drawSteps({ dice, scene, topics: [...scene.topics] })
-  return { about: "injured", seed, setup: scene, steps: replaceLastInspection(dice, steps) }
+  const steps = drawSteps({ dice, scene, topics: [...scene.topics] }, isAboutAccess ? ACCESS_HARMS : HARMS)
+  const changed = insertSiteSteps(seed, site, ORDINARY_CHANGES, replaceLastInspection(dice, steps))
+  return { about: INJURED, seed, setup: scene, steps: changed }
 }

@@ -4,7 +4,7 @@ import type { Dice } from "../../simulation/dice.ts"
 import { expect } from "../healthy/monitor.ts"
 import { startCommand } from "../healthy/operator.ts"
 import type { HealthySite } from "../healthy/site.ts"
-import { GROUPS, listAssigned, write } from "../healthy/teams.ts"
+import { listAssigned, write } from "../healthy/teams.ts"
 import { FILE } from "../setup.ts"
 import { awaitRemedies } from "./advice.ts"
 import { compareAccess, compareGroups, type Difference } from "./differences.ts"
@@ -30,7 +30,7 @@ const findGroup = (site: HealthySite, { group }: GroupMove) => {
   if (group === "newest" && name !== undefined) {
     return { group: { name, kind: "consumer" } as const, partitions: site.listPartitions("primary", topic) }
   }
-  const found = GROUPS.find((one) => one.name === group) ?? GROUPS[0]!
+  const found = site.groups.find((one) => one.name === group) ?? site.groups[0]
   return { group: found, partitions: listAssigned(site, "primary", found) }
 }
 
@@ -66,7 +66,7 @@ export const moveGroup = Effect.fnUntraced(function*(site: HealthySite, step: Gr
   yield* awaitRemedies
   yield* followWarnings(site)
   // `stopApplications` would stop the producers too.
-  const stopConsumer = site.clients[site.primary].leave(GROUPS[0]!.name, site.member!)
+  const stopConsumer = site.clients[site.primary].leave(site.groups[0].name, site.member!)
   if (step.meanwhile === undefined) yield* stopConsumer
   let remaining = step
   const start = Effect.fnUntraced(function*(_: HealthySite, ...args: ReadonlyArray<string>) {

@@ -13,7 +13,7 @@ import { judgeNewCopies, lacksCopy, listUnmirrored, readCommitted } from "../hea
 import type { HealthySite } from "../healthy/site.ts"
 import { DAY_MS, type Role } from "../healthy/steps.ts"
 import { deleteBelow } from "../healthy/storage.ts"
-import { createTopic, GROUPS, setRetention, write } from "../healthy/teams.ts"
+import { createTopic, setRetention, write } from "../healthy/teams.ts"
 import { editFile } from "./advice.ts"
 import type { Harm, InjuredStepOf } from "./steps.ts"
 
@@ -135,7 +135,7 @@ const resetOnStandby = Effect.fnUntraced(function*(site: HealthySite, { to, topi
     const log = site.log("standby", at)
     const copy = { ...at, topic: site.nameOn("standby", topic) }
     const offset = to === "latest" ? log.endOffset : log.startOffset
-    yield* site.clients[site.standby].commit(GROUPS[0]!, undefined, copy, offset)
+    yield* site.clients[site.standby].commit(site.groups[0], undefined, copy, offset)
   }
 })
 

@@ -228,6 +228,7 @@ export const inspect = Effect.fnUntraced(function*(site: HealthySite, step: Inju
   if (promoted === null) return false
   const differences = [...promoted.differences, ...findLockedOut(), ...yield* compareGroups(site)]
   judgePromotion(site, promoted.findings, differences, step.meanwhile?.do === "denyMirror")
+  site.judgeAccess()
   if (goesOn !== true || !isReversible(site.scene)) return false
   site.primary = site.standby
   yield* startApplications(site)

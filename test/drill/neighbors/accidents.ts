@@ -46,10 +46,11 @@ export const backUp = (site: Site): void => {
 }
 
 const rebuild = (site: Site, cluster: ClusterName, keepsId: boolean): void => {
-  const { acls, rebuild: startEmpty, state } = site.embedded[cluster]
+  const { acls, rebuild: startEmpty, security, state } = site.embedded[cluster]
   startEmpty(keepsId ? state.clusterId : `${REBUILT}-cluster-${site.next()}`)
   site.backups.delete(cluster)
   acls.stored.clear()
+  security.grantMirror()
   for (const application of site.applications.values().filter((one) => one.cluster === cluster)) {
     if (application.role === "mirrored") acls.add(...apps.listGrants(site, application))
     else site.applications.delete(application)

@@ -6,6 +6,7 @@ import { commitOffset } from "../../kit/embedded/model/groupOffsets.ts"
 import type { Log } from "../../kit/embedded/model/partitionLog.ts"
 import { deleteTopic } from "../../kit/embedded/model/topics.ts"
 import type { Member } from "../client.ts"
+import { findWorkersKind } from "../setup.ts"
 import type { Image } from "./damage.ts"
 import type { Site } from "./site.ts"
 import {
@@ -173,8 +174,13 @@ export const stop = Effect.fnUntraced(function*(site: Site, application: Applica
 })
 
 /** Gives the share group its start offset. Call it before the topic is judged, because it takes time. */
-export const addShareGroup = ({ clients }: Site, { cluster, topic }: Application, offset: number) =>
-  clients[cluster].commit({ kind: "share", name: `${topic}-jobs` }, undefined, { topic, partition: 0 }, offset)
+export const addShareGroup = ({ clients, scene }: Site, { cluster, topic }: Application, offset: number) =>
+  clients[cluster].commit(
+    { kind: findWorkersKind(scene), name: `${topic}-jobs` },
+    undefined,
+    { topic, partition: 0 },
+    offset
+  )
 
 const open = Effect.fnUntraced(function*(site: Site, application: Application, count: number) {
   work(site, application, count)

@@ -2,8 +2,19 @@
 import { Effect } from "effect"
 import { DENY } from "../../../src/sync/acls/acl.ts"
 import { FILE } from "../setup.ts"
+import { findPurpose } from "../site/table.ts"
 import { type Application, listGrants, listMirrored, removeTopic } from "./applications.ts"
-import { acceptFile, changeFlow, excludeTopic, opposite, runInit, selectIntervals, toCluster } from "./files.ts"
+import {
+  acceptFile,
+  changeFlow,
+  excludeTopic,
+  opposite,
+  renewLogins,
+  RIGHT_FILE,
+  runInit,
+  selectIntervals,
+  toCluster
+} from "./files.ts"
 import { canFollowRunbook } from "./runbooks.ts"
 import type { Site } from "./site.ts"
 import { MIRRORED, type NeighborStepOf } from "./steps.ts"
@@ -53,7 +64,7 @@ const REDEPLOYMENTS: Readonly<Record<Step["what"], Redeployment>> = {
       // By default a flow copies no ALLOW WRITE, so the owners have granted it on west themselves.
       site.change(() => site.embedded.west.acls.add(...listMirrored(site).flatMap((one) => listGrants(site, one))))
       // Without `init`, the first flow has written the provenance header. This is the first remedy of `origin-deleted`.
-      const header = site.scene.init === undefined ? { "provenance.header.enabled": false } : {}
+      const header = findPurpose(site.shared.values) === undefined ? { "provenance.header.enabled": false } : {}
       if (!(yield* runInit(site, FILE, "west", MIRRORED, { ...selectIntervals(site), ...header }))) return
       for (const application of listMirrored(site)) application.isProtected = true
     })
@@ -82,6 +93,15 @@ export const redeploy = Effect.fnUntraced(function*(site: Site, step: Step) {
   acceptFile(site)
   yield* site.startServices
   return true
+})
+
+/** The earlier login stays valid, so a file that is wrong keeps it. */
+export const deployLogins = Effect.fnUntraced(function*(site: Site) {
+  if (!canFollowRunbook(site)) return
+  yield* site.stopServices
+  renewLogins(site)
+  site.files.set(RIGHT_FILE, site.files.get(FILE)!)
+  yield* site.startServices
 })
 
 /** The other flow is a nightly job, so it costs no time after its first run. */

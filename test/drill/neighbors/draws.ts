@@ -1,7 +1,11 @@
 /** Draws a history of the theme `neighbors`: some days of a runbook, one or two mishaps, and the days after them. */
 import { Dice } from "../../simulation/dice.ts"
 import { SIDES } from "../clusters.ts"
-import { type Settings, without } from "../setup.ts"
+import { FULL_ACCESS, type Settings, without } from "../setup.ts"
+import { drawSite, simplifySite } from "../site/draw.ts"
+import { insertSiteSteps, ORDINARY_CHANGES } from "../site/steps.ts"
+import { findPurpose, managesAcls, type SiteValues, storeSite, toFlowSettings } from "../site/table.ts"
+import { listNeeds, NEIGHBORS } from "../themes.ts"
 import type { NeighborHistory } from "./run.ts"
 import {
   type Accident,
@@ -23,28 +27,27 @@ const SHORT_INTERVALS = { "sync.topic.configs.interval.seconds": 5, "sync.topic.
 const VARIATIONS: ReadonlyArray<readonly [withInit: number, byHand: number, Settings]> = [
   [0.9, 0.9, SHORT_INTERVALS],
   [0.3, 0.3, { "sync.topic.deletes": true }],
-  [0.3, 0.4, { "group.protocol": "consumer" }],
-  [0, 0.6, { "sync.acls": "all", "standby.read.only": true }],
+  [0, 0.6, FULL_ACCESS],
   [0, 0.5, { "provenance.header.enabled": false }],
   [0, 0.2, { "sync.topic.acls.strict": false }],
   [0, 0.4, { "on.target.in.use": "continue" }],
   [0, 0.4, { "on.target.recreated": "fail" }]
 ]
 
-const MODES: ReadonlyArray<Settings> = [
-  { "delivery.guarantee": "at-least-once" },
-  { offsets: "equal", "group.protocol": "consumer", "provenance.header.enabled": false }
-]
-
-const drawScene = (dice: Dice): Scene => {
-  const init = dice.chance(0.65) ? dice.pick(["migration", "recovery"] as const) : undefined
-  const varied = VARIATIONS.filter(([withInit, byHand]) => dice.chance(init === undefined ? byHand : withInit))
-  const mode = dice.chance(0.15) ? dice.pick(MODES) : {}
-  const settings: Settings = Object.assign({}, ...varied.map(([, , one]) => one), mode)
+const drawScene = (dice: Dice, site: SiteValues): Scene => {
+  const varied = VARIATIONS.filter(([withInit, byHand]) => dice.chance(findPurpose(site) ? withInit : byHand))
+    .map(([, , one]) => one)
+    .filter((one) => site.file === "minimal" ? one === SHORT_INTERVALS : one !== FULL_ACCESS || managesAcls(site))
+  const settings: Settings = Object.assign(
+    {},
+    ...varied,
+    site.mode === "at-least-once" && dice.chance(0.4) && { "group.protocol": "consumer" },
+    toFlowSettings(site)
+  )
   const isUnordered = settings["delivery.guarantee"] === "at-least-once" && settings["group.protocol"] !== "consumer"
   return {
     layout: "neighbors",
-    init,
+    site: storeSite(site),
     settings,
     namesTopics: dice.chance(0.2),
     hasEmptyTargets: dice.chance(0.25),
@@ -53,7 +56,7 @@ const drawScene = (dice: Dice): Scene => {
     grantsPrefixes: dice.chance(0.3),
     hasTwoProcesses: dice.chance(0.1),
     // A flow refuses a compacted topic if it has equal offsets, or does not keep partition order.
-    compactsOrders: dice.chance(0.3) && mode["offsets"] !== "equal" && !isUnordered
+    compactsOrders: dice.chance(0.3) && site.mode !== "equal" && !isUnordered
   }
 }
 
@@ -151,7 +154,8 @@ const drawMishaps = (dice: Dice, topic: MirroredTopic) => {
 
 export const drawNeighbors = (seed: number): NeighborHistory => {
   const dice = new Dice(seed, "neighbors")
-  const setup = drawScene(dice)
+  const site = drawSite(seed, listNeeds(NEIGHBORS))
+  const setup = drawScene(dice, site)
   const affected = dice.pick(MIRRORED)
   const { accidents, hasMistake = false } = drawMishaps(dice, affected)
   const has = (kind: Accident["do"]): boolean => accidents.some((one) => one.do === kind)
@@ -232,11 +236,12 @@ export const drawNeighbors = (seed: number): NeighborHistory => {
     ...sometimes(0.4, { do: "undo" }),
     drawTraffic(dice)
   ]
-  return { about: "neighbors", seed, setup, steps }
+  return { about: NEIGHBORS, seed, setup, steps: insertSiteSteps(seed, site, ORDINARY_CHANGES, steps) }
 }
 
 /** Scenes that are one step closer to the defaults. */
 export const simplifyScene = (scene: Scene): ReadonlyArray<Scene> => [
+  ...simplifySite(scene),
   ...Object.entries(scene).filter(([, value]) => value === true).map(([key]) => ({ ...scene, [key]: false })),
   ...Object.keys(scene.settings).filter((key) => !(key in SHORT_INTERVALS))
     .map((key) => ({ ...scene, settings: without(scene.settings, key) }))

@@ -3,6 +3,7 @@ import { Effect } from "effect"
 import { parse } from "yaml"
 import type { Side } from "../clusters.ts"
 import { FILE, type Settings } from "../setup.ts"
+import { findPurpose } from "../site/table.ts"
 import type { Site } from "./site.ts"
 import { type ClusterName, type FileEdit, MIRRORED, type Rollout } from "./steps.ts"
 
@@ -74,7 +75,8 @@ export const selectIntervals = ({ scene }: Site): Settings =>
   Object.fromEntries(Object.entries(scene.settings).filter(([key]) => key.endsWith(".interval.seconds")))
 
 export const toCluster = (site: Site, name: ClusterName): Settings => ({
-  "bootstrap.servers": site.embedded[name].bootstrap
+  "bootstrap.servers": site.embedded[name].bootstrap,
+  ...site.embedded[name].security.login
 })
 
 /** Runs `init`, and adds the settings to its file. Returns false if `init` wrote none. */
@@ -85,7 +87,9 @@ export const runInit = Effect.fnUntraced(
       "init",
       ...["--source", site.embedded[from].bootstrap, "--source-alias", from],
       ...["--target", site.embedded[to].bootstrap, "--target-alias", to],
-      ...["--for", site.scene.init ?? "migration", "--out", path],
+      ...["--for", findPurpose(site.shared.values) ?? "migration", "--out", path],
+      ...site.shared.passLogin("source", from),
+      ...site.shared.passLogin("target", to),
       ...settings["offsets"] === "equal" ? ["--offsets", "equal"] : [],
       ...topics.flatMap((topic) => ["--topic", topic])
     ])
@@ -95,8 +99,8 @@ export const runInit = Effect.fnUntraced(
 )
 
 export const writeFirstFile = Effect.fnUntraced(function*(site: Site) {
-  const { init, namesTopics, settings } = site.scene
-  if (init === undefined) {
+  const { namesTopics, settings } = site.scene
+  if (findPurpose(site.shared.values) === undefined) {
     const flow = { source: "east", target: "west", topics: namesTopics ? MIRRORED : [".*"] }
     writeConfig(site, FILE, {
       clusters: { east: toCluster(site, "east"), west: toCluster(site, "west") },
@@ -105,6 +109,7 @@ export const writeFirstFile = Effect.fnUntraced(function*(site: Site) {
   } else if (!(yield* runInit(site, FILE, "east", namesTopics ? MIRRORED : [], settings))) {
     return yield* Effect.die(new Error("init wrote no file"))
   }
+  site.files.set(FILE, site.shared.render({ ...readConfig(site, FILE) }))
   acceptFile(site)
 })
 
@@ -138,6 +143,10 @@ const EDITS: Readonly<Record<FileEdit, Edit>> = {
     return { ...config, flows: [flow, { ...flow, ...BACKWARD, name: "back", "group.id": "onceover-back" }] }
   }
 }
+
+/** For a file that is right. */
+export const renewLogins = (site: Site): void =>
+  writeConfig(site, FILE, useAddresses("east", "west")(readConfig(site, FILE), site))
 
 export const editFile = (site: Site, edit: FileEdit, path: string): void =>
   writeConfig(site, path, EDITS[edit](readConfig(site, RIGHT_FILE), site))

@@ -73,6 +73,7 @@ const isMistake = (mishap: Mishap): boolean => mishap.do in MISTAKES
 const runMishap = Effect.fnUntraced(function*(site: Site, step: Mishap) {
   if (site.mishaps.length === MAX_MISHAPS || (isMistake(step) && site.mishaps.some(isMistake))) return
   site.lastCause = step.do
+  site.hasLeftHome = true
   const stopsService = "stopsService" in step && step.stopsService === true
   if (stopsService) yield* site.stopServices
   const run = MISHAPS[step.do] as (site: Site, step: Mishap) => Effect.Effect<boolean>
@@ -84,6 +85,8 @@ const runMishap = Effect.fnUntraced(function*(site: Site, step: Mishap) {
 
 const runStep = Effect.fnUntraced(function*(site: Site, step: NeighborStep) {
   switch (step.do) {
+    case "changeSite":
+      return yield* site.shared.change(step)
     case "launch":
       return yield* Effect.andThen(launch(site), awaitSyncs(site))
     case "restart":
@@ -133,7 +136,7 @@ const judgeOwnTopics = Effect.fnUntraced(function*(site: Site) {
 
 /** The run ends after the first step that does damage, because a loop would go on without end. */
 export const runNeighbors = ({ seed, setup, steps }: NeighborHistory, stage: Stage): Promise<Result> =>
-  stage({ seed }, ({ embedded }) =>
+  stage({ ...setup, seed }, ({ embedded }) =>
     Effect.gen(function*() {
       if (embedded === undefined) return { violations: [], lines: [{ text: "needs embedded clusters", isLog: false }] }
       const site = yield* Site.open(setup, seed, embedded)

@@ -130,6 +130,7 @@ export const move = Effect.fnUntraced(function*(site: Site, { isForced, topic }:
   )
   if (from === undefined || !isPossible || !canFollowRunbook(site)) return
   const to = opposite(from)
+  site.hasLeftHome = true
   if (isForced) {
     site.note(`${from} is down, with records that are not mirrored`)
     site.down.add(from)
@@ -141,6 +142,8 @@ export const move = Effect.fnUntraced(function*(site: Site, { isForced, topic }:
   const promoted = yield* runRunbookCommand(site, ["promote", ...flags])
   for (const application of moving) {
     if (promoted.includes(application.topic)) {
+      const siteTopic = { home: "east", name: application.topic, copy: application.topic } as const
+      if (site.isOrdinary) site.shared.access!.judgeMove(siteTopic, to, "promote", isForced !== true)
       site.note(`the application of ${application.topic} moves to ${to}`)
       Object.assign(application, { cluster: to, isPromoted: true, isProtected: false, hasWritten: false })
       application.readBeforeOutage = isForced ? describeProgress(site, from, application.topic) : new Map()
@@ -152,8 +155,9 @@ export const move = Effect.fnUntraced(function*(site: Site, { isForced, topic }:
   if (site.down.delete(from)) site.note(`${from} is up`)
 })
 
-const isReversible = ({ scene: { settings } }: Site): boolean =>
-  settings["offsets"] !== "equal" && settings["delivery.guarantee"] !== "at-least-once"
+const isReversible = ({ scene: { settings }, shared }: Site): boolean =>
+  shared.values.transform === "none" && settings["offsets"] !== "equal" &&
+  settings["delivery.guarantee"] !== "at-least-once"
 
 export const protect = Effect.fnUntraced(function*(site: Site, { topic }: NeighborStepOf<"protect">) {
   const moved = listMirrored(site, topic)

@@ -1,17 +1,19 @@
 /** The state of one run of the theme `neighbors`: three embedded clusters, their applications, and onceover's files and processes. */
 import { Clock, Deferred, Effect } from "effect"
-import { makeEmbeddedPool } from "../../kit/embedded/link.ts"
 import type { Backup } from "../../kit/embedded/model/backup.ts"
 import type { Client } from "../client.ts"
 import { openClient } from "../client.ts"
 import { type EmbeddedCluster, makeCluster } from "../clusters.ts"
 import { Network } from "../network.ts"
 import { type Machine, Process } from "../process.ts"
+import { SharedSite } from "../site/sharedSite.ts"
+import { readSite } from "../site/table.ts"
 import { Transcript } from "../transcript.ts"
 import type { Application } from "./applications.ts"
 import { findDamage, takeImage } from "./damage.ts"
+import { deployLogins } from "./deployments.ts"
 import { judgeOnlyCopies, judgeSharedCopies, type OnlyCopy, refreshOnlyCopies, type Sharer } from "./onlyCopies.ts"
-import type { ClusterName, Mishap, Scene } from "./steps.ts"
+import { type ClusterName, MIRRORED, type Mishap, type Scene } from "./steps.ts"
 
 const POLL_MS = 1000
 const STOP_TIMEOUT_MS = 60_000
@@ -25,6 +27,7 @@ export class Site extends Transcript {
   readonly embedded: ByCluster<EmbeddedCluster>
   readonly clients: ByCluster<Client>
   readonly network: Network
+  readonly shared: SharedSite
   readonly down = new Set<ClusterName>()
   readonly files = new Map<string, string>()
   /** The file that each host's supervisor runs. */
@@ -52,21 +55,39 @@ export class Site extends Transcript {
   mayMerge = false
   /** A topic has been reversed, so `promote` needs `--to`. */
   hasReversed = false
+  /** A mishap or a move has begun. */
+  hasLeftHome = false
 
-  constructor(scene: Scene, embedded: Site["embedded"], clients: Site["clients"], clock: Clock.Clock) {
+  constructor(scene: Scene, seed: number, embedded: Site["embedded"], clients: Site["clients"], clock: Clock.Clock) {
     super(clock)
     this.scene = scene
     this.embedded = embedded
     this.clients = clients
     this.network = new Network(this.elapsedMs)
+    this.shared = new SharedSite(
+      readSite(scene),
+      seed,
+      { east: embedded.east, west: embedded.west },
+      {
+        named: { pattern: MIRRORED.join("|"), keep: [], headers: [] },
+        takesTopics: scene.namesTopics !== true,
+        files: this.files,
+        nameCopy: (topic) => topic,
+        isAtHome: () => !this.hasLeftHome,
+        deploy: Effect.suspend(() => deployLogins(this)),
+        note: (text) => this.note(text),
+        fail: (violation) => this.fail(violation)
+      }
+    )
+    for (const name of MIRRORED) this.shared.access!.addTopic({ home: "east", name, copy: name })
   }
 
   static open(scene: Scene, seed: number, pair: Omit<Site["embedded"], "north">) {
     return Effect.gen(function*() {
-      const embedded = { ...pair, north: yield* makeCluster("north", { seed }) }
+      const embedded = { ...pair, north: yield* makeCluster("north", { ...scene, seed }) }
       const open = (name: ClusterName) => openClient(toNetwork(embedded), name)
       const clients = { east: yield* open("east"), west: yield* open("west"), north: yield* open("north") }
-      return new Site(scene, embedded, clients, yield* Clock.Clock)
+      return new Site(scene, seed, embedded, clients, yield* Clock.Clock)
     })
   }
 
@@ -87,6 +108,7 @@ export class Site extends Transcript {
     if (damage.length > 0) this.fail({ invariant: 19, rule, detail: damage.join("; ") })
     judgeOnlyCopies(this)
     judgeSharedCopies(this)
+    this.shared.judge()
     act()
     this.onlyCopies = refreshOnlyCopies(this)
     for (const id of this.sharers.keys()) if (!this.embedded.west.state.topicsById.has(id)) this.sharers.delete(id)
@@ -146,9 +168,9 @@ export class Site extends Transcript {
     const { down, embedded, files, network } = this
     const clusters: Machine["clusters"] = {
       ...toNetwork(embedded),
-      openPool: (name: ClusterName) => (config) => makeEmbeddedPool(embedded[name].driver, file, config)
+      openPool: (name: ClusterName) => (config, security) => embedded[name].makePool(config, security, file)
     }
-    return { clusters, down, files, network, onLine: (process, line) => this.onLine(process, line) }
+    return { clusters, down, files, network, onLine: this.onLine.bind(this), onOutput: this.onOutput.bind(this) }
   }
 
   #noteExit({ code, lines, name, out }: Process): void {

@@ -1,6 +1,7 @@
 /** What can happen in a history of the theme `neighbors`. As in ../steps.ts, a step is plain data, and is harmless in any state. */
-import type { Side } from "../clusters.ts"
+import type { Side, StageOptions } from "../clusters.ts"
 import type { Settings } from "../setup.ts"
+import type { SiteStep } from "../site/steps.ts"
 
 /** No flow is meant to use north, which has live topics under the flow's names. */
 export type ClusterName = Side | "north"
@@ -13,10 +14,8 @@ export type MirroredTopic = typeof MIRRORED[number]
 export const BYSTANDERS = ["invoices", "profiles", "drafts", "inbox"] as const
 export type BystanderTopic = typeof BYSTANDERS[number]
 
-export interface Scene {
+export interface Scene extends Pick<StageOptions, "site"> {
   readonly layout: "neighbors"
-  /** The purpose that `init` writes the file for. Absent: the file has only `settings`. */
-  readonly init?: "migration" | "recovery" | undefined
   readonly settings: Settings
   /** The file names its topics. Otherwise it selects all. */
   readonly namesTopics?: boolean
@@ -103,6 +102,7 @@ export type Mishap = Mistake | Accident
 
 export type NeighborStep =
   | Mishap
+  | SiteStep
   | { readonly do: "launch" | "restart" }
   // Every application writes and reads, except that of `quiet`.
   | { readonly do: "traffic"; readonly quiet?: MirroredTopic | undefined }

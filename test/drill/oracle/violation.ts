@@ -28,6 +28,11 @@ export interface Violation {
     | 27
     | 28
     | 29
+    | 32
+    | 33
+    | 34
+    | 35
+    | 36
   /** The kind of failure, which shrinking keeps. */
   readonly rule: string
   readonly detail: string

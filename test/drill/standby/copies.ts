@@ -21,7 +21,7 @@ import { describeVerdict, readStatements, saysReady, type Statement } from "./st
 /** The config sync, the failover check, and the time until every process shows its result. */
 const NOTICE_MS = 120_000
 const POLL_MS = 4000
-const PILOT_FILE = "/etc/onceover/pilot.yaml"
+const PILOT_FILE = "/etc/onceover/pilot.conf"
 
 /**
  * Runs the flow with a transform that dead-letters some records, retires it, and deletes its copies. The oracles do not see this, so
@@ -31,7 +31,7 @@ export const runPilot = Effect.fnUntraced(function*(world: World) {
   const { clients, clusters, oracles, setup } = world
   world.configure(EDITS.deadLetters(world.settings, clusters.prefix))
   const settings = { ...world.settings, ...PILOT_LOOKUP, "sync.group.offsets.enabled": false, "failover.strict": false }
-  world.files.set(PILOT_FILE, renderFile(setup, settings, clusters))
+  world.files.set(PILOT_FILE, renderFile(setup, settings, clusters, world.site))
   for (const args of [["run", PILOT_FILE, "--until-caught-up"], ["retire", PILOT_FILE, "--yes"]]) {
     const process = new Process(world, "pilot", args)
     world.note(`pilot: onceover ${args.join(" ")}`)

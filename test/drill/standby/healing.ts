@@ -104,7 +104,7 @@ const compareAcls = (world: World, oracle: Oracle): ReadonlyArray<Divergence> =>
   if (grant === undefined || !isCurrent(oracle, grant)) return []
   const { target, targetTopic } = oracle.route
   // Otherwise copies are neither deleted nor made in the opposite direction.
-  const syncsAll = world.settings["sync.acls"] === "all"
+  const syncsAll = world.site.access!.copiesAll
   if (!syncsAll && oracle.route.turns % 2 === 1) return []
   const revoked = syncsAll ? grant.revoked : []
   const mayRead = (user: string) => world.clusters.acls![target].allows(`${user} READ topic ${targetTopic}`)
@@ -121,7 +121,10 @@ const compareVerdicts = Effect.fnUntraced(function*(world: World, needsVerdict: 
     .filter(({ flow: { failover }, oracles }) =>
       oracles.length > 0 && (failover?.findings.some(({ code }) => FAULT_CODES.has(code)) ?? needsVerdict)
     )
-    .map((statement) => ({ rule: "the verdict does not recover", detail: describeVerdict(statement) }))
+    .map((statement) => {
+      const fault = statement.flow.failover?.findings.find(({ code }) => FAULT_CODES.has(code))
+      return { rule: "the verdict does not recover", detail: `${describeVerdict(statement)}: ${fault?.message}` }
+    })
 })
 
 /** What the standby lacks of these topics, as far as they are sound. */
@@ -153,6 +156,8 @@ const judgeExits = (world: World): void => {
 /** Call it when the faults have stopped. With `needsVerdict`, it also waits until every process has a verdict. */
 export const judgeHealing = Effect.fnUntraced(function*(world: World, needsVerdict: boolean) {
   yield* world.observe
+  // The verdict cannot recover while the failover check knows of no application on one cluster.
+  if (needsVerdict || world.hasMoved || world.setup.layout === "two-way") world.site.access?.grantUncopied()
   // A task that has died shows only when there is new work for it.
   for (const oracle of world.oracles.filter((one) => isSound(one))) {
     const log = oracle.sources[0]!

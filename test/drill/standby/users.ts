@@ -37,20 +37,20 @@ export const changeConfig = Effect.fnUntraced(function*(world: World, oracle: Or
 export const replaceGrant = (world: World, oracle: Oracle): void => {
   const { source, topic } = oracle.route
   const [acls, change] = [world.clusters.acls?.[source], beginChange(oracle)]
-  if (acls === undefined || change === null) return
+  if (acls === undefined || change === null || !world.site.access!.copiesAcls) return
   const before = world.standby.grants.get(oracle)
   const revoked = before !== undefined && isCurrent(oracle, before) ? [...before.revoked, before.user] : []
   const user = `reader${world.next()}`
   acls.remove(...revoked.map((name) => `ALLOW ${name} READ topic ${topic}`))
-  acls.add(`ALLOW ${user} READ topic ${topic}`)
+  world.clusters.embedded![source].security.grant(`ALLOW ${user} READ topic ${topic}`)
   world.note([`allow ${user} to read ${topic} on ${source}`, ...revoked.slice(-1)].join(", and revoke "))
   world.standby.grants.set(oracle, { ...change, user, revoked })
 }
 
 export const addLocalUser = (world: World): void => {
-  const acls = world.clusters.acls?.east
-  if (acls === undefined) return
+  const security = world.clusters.embedded?.east.security
+  if (security === undefined) return
   world.note(`create the user ${LOCAL_USER} on east`)
-  acls.users.add(LOCAL_USER)
-  acls.add(`ALLOW ${LOCAL_USER} READ topic ${world.oracles[0]!.route.topic}`)
+  security.acls.users.add(LOCAL_USER)
+  security.grant(`ALLOW ${LOCAL_USER} READ topic ${world.oracles[0]!.route.topic}`)
 }

@@ -65,6 +65,7 @@ const SCRAM_SHA_512 = { mechanism: 2, iterations: 4096 }
 
 export class EmbeddedAcls {
   readonly #state: Embedded["state"]
+  #indexed: { readonly acls: ReadonlyArray<Acl>; readonly index: AclIndex } | undefined
 
   constructor(state: Embedded["state"]) {
     this.#state = state
@@ -115,9 +116,12 @@ export class EmbeddedAcls {
   /** Before Kafka 4.4, a host that is a range matches no client. */
   index(): AclIndex {
     const hasRanges = this.#state.features.get("metadata.version")!.level >= METADATA_VERSIONS["4.4"]
-    return new AclIndex(
-      this.list().map((acl) => hasRanges || !acl.host.includes("/") ? acl : { ...acl, isInert: true })
-    )
+    const acls = this.list().map((acl): Acl => hasRanges || !acl.host.includes("/") ? acl : { ...acl, isInert: true })
+    // An enforcing cluster needs the index several times for each request.
+    if (this.#indexed?.acls.length !== acls.length || this.#indexed.acls.some((acl, n) => acl !== acls[n])) {
+      this.#indexed = { acls, index: new AclIndex(acls) }
+    }
+    return this.#indexed.index
   }
 
   /** "alice READ topic orders", optionally followed by the client's address. */

@@ -4,7 +4,7 @@ import { ZERO_UUID } from "../../../src/kafka/wire/protocol/schema.ts"
 import type { Embedded } from "./embedded.ts"
 import type { Call, Handler } from "./handlers/handler.ts"
 import { mapResult } from "./intercept.ts"
-import type { ClusterState } from "./model/state.ts"
+import type { ClusterState, Topic } from "./model/state.ts"
 
 /** The APIs that a consumer of the topic uses. Writes to the topic are not denied. */
 const READING_APIS = new Set([
@@ -28,13 +28,22 @@ const TOPIC_CONFIGS = 2
 /** A set of names, or a rule that also covers names that do not exist. */
 export type DeniedNames = Pick<ReadonlySet<string>, "has" | "size">
 
+/** A lookup asks only about its own topic, because a long poll repeats it at every change of the cluster. */
+const filterTopics = (topics: Map<string, Topic>, denied: DeniedNames): Map<string, Topic> =>
+  new Proxy(topics, {
+    get: (_, member) => {
+      if (member === "get") return (key: string) => [topics.get(key)].find((one) => one && !denied.has(one.name))
+      const visible = new Map(topics.entries().filter(([, { name }]) => !denied.has(name)))
+      const value: unknown = Reflect.get(visible, member)
+      return typeof value === "function" ? value.bind(visible) : value
+    }
+  })
+
 /** `denied` is read at each access, because a long poll may outlast a grant. */
 const hideTopics = (state: ClusterState, denied: DeniedNames): ClusterState =>
   new Proxy(state, {
     get: (_, key: keyof ClusterState) =>
-      (key === "topics" || key === "topicsById") && denied.size > 0
-        ? new Map(state[key].entries().filter(([, { name }]) => !denied.has(name)))
-        : state[key]
+      (key === "topics" || key === "topicsById") && denied.size > 0 ? filterTopics(state[key], denied) : state[key]
   })
 
 const isStruct = (value: unknown): value is Readonly<Record<string, unknown>> =>

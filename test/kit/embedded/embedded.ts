@@ -62,10 +62,11 @@ export interface Embedded extends Operations {
   readonly driver: Driver
   /** A client of its own: connections, caches, back-off as the real one has. Everything closes with the scope. */
   readonly cluster: (name: string, settings?: ClientSettings) => Effect.Effect<Cluster, SettingsError, Scope.Scope>
-  /** Stands in for the program's `makeBrokerPool`. */
+  /** Stands in for the program's `makeBrokerPool`. `client` begins the ids of its connections, and is by default the client id. */
   readonly makePool: (
     config: ClientConfig,
-    readSecurity?: Effect.Effect<Security, SettingsError>
+    readSecurity?: Effect.Effect<Security, SettingsError>,
+    client?: string
   ) => Effect.Effect<BrokerPool, SettingsError, Scope.Scope>
   /** What happens to every request; replaces the hook before. */
   readonly faults: (hook: FaultHook) => void
@@ -151,10 +152,10 @@ export const makeEmbedded = (options: EmbeddedOptions = {}): Effect.Effect<Embed
           const config = yield* parseClientConfig({ "client.id": name, ...settings, "bootstrap.servers": bootstrap() })
           return clusterOn(name, config, yield* makeEmbeddedPool(driver, name, config))
         }),
-      makePool: Effect.fnUntraced(function*(config, readSecurity) {
+      makePool: Effect.fnUntraced(function*(config, readSecurity, client = config.clientId) {
         const sasl = readSecurity && (yield* readSecurity).sasl
         const login = !sasl ? undefined : "username" in sasl ? sasl.username : "IAM"
-        return yield* makeEmbeddedPool(driver, config.clientId, config, login)
+        return yield* makeEmbeddedPool(driver, client, config, login)
       }),
       faults: (hook) => engine.faults.setAlways(hook),
       setQuota: (prefix, quota) => engine.quotas.set(prefix, quota),

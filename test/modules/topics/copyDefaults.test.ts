@@ -6,7 +6,7 @@ import { TOPIC_AUTHORIZATION_FAILED } from "../../../src/kafka/wire/protocol/err
 import { editResponses } from "../../kit/embedded/intercept.ts"
 import { settingOf, settingsOf } from "../../kit/embedded/model/settings.ts"
 import { applyProfiles } from "../../kit/embedded/serviceProfile.ts"
-import { SERVICES } from "../../plan/services.ts"
+import { SERVICES } from "../../drill/site/services.ts"
 import { itVirtual } from "../../kit/virtualTime.ts"
 import { type FlowWorld, makeFlowWorld } from "../service/flowWorld.ts"
 

@@ -2,7 +2,7 @@
  * Models of hosted services. No service was run: each fact is from one of the profile's sources, or is among its assumptions. What a
  * profile does not mention is as in Apache Kafka. In each, the mirror's login has every permission that the service can grant.
  */
-import type { ServiceProfile } from "../kit/embedded/serviceProfile.ts"
+import type { ServiceProfile } from "../../kit/embedded/serviceProfile.ts"
 
 const WEEK_MS = 7 * 86_400_000
 const MIB = 1024 * 1024
@@ -22,7 +22,7 @@ const logIn = (mechanism: string, user: string) => ({
   "sasl.password": "secret"
 })
 
-const IAM_LOGIN = {
+export const IAM_LOGIN = {
   "security.protocol": "SASL_PLAINTEXT",
   "sasl.mechanism": "AWS_MSK_IAM",
   "sasl.jaas.config": `software.amazon.msk.auth.iam.IAMLoginModule required awsRegion="eu-west-1";`
