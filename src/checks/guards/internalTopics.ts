@@ -115,7 +115,10 @@ export const reportUnsafeConfigs = (
   return [makeFinding("internal-topic-unsafe", aboutFlow(flow.name), message, { remedies })]
 }
 
-/** For `check`. A start goes on without these topics if it can, and reports what it then leaves undone. */
+/**
+ * For `check`. A start goes on without these topics if it can, and reports what it then leaves undone. With equal offsets it cannot
+ * do without the control topic, which has its producer id.
+ */
 export const reportMissingTopics = Effect.fnUntraced(
   function*(admin: Cluster, flow: ResolvedFlow, missing: ReadonlyArray<RejectedTopic>) {
     if (missing[0] === undefined) return []
@@ -136,7 +139,12 @@ export const reportMissingTopics = Effect.fnUntraced(
       isDenied(missing[0].error) ? "" : ` (${missing[0].error.message})`
     }`
     const remedies = toSteps("To create them with the configs that keep the flow's state", commands)
-    return [makeFinding("internal-topic-missing", aboutFlow(flow.name), message, { remedies })]
+    if (!offsetModeOf(flow).keepsOffsets) {
+      return [makeFinding("internal-topic-missing", aboutFlow(flow.name), message, { remedies })]
+    }
+    const translate = { text: "If the target allows no such topic, set offsets: translated" }
+    const what = `${message}. A flow with offsets: equal cannot run without its control topic`
+    return [makeFinding("flow-unsupported", aboutFlow(flow.name), what, { remedies: [...remedies, translate] })]
   }
 )
 

@@ -12,6 +12,7 @@ import type { MirroredTopic } from "../../topics/selectTopics.ts"
 import type { BindingName } from "../../txn/binding.ts"
 import { ADVISORY, type Guard, NO_FINDINGS } from "./guard.ts"
 import { aboutFlow, aboutTopic, type Finding, makeFinding, makeFindings } from "../../flow/findings/finding.ts"
+import { isHeartbeatTopic } from "../../flow/heartbeatTopics.ts"
 import { USE_CONSUMER_MODE } from "../../flow/requirements.ts"
 import { CLEANUP_POLICY } from "../../topics/topicLimits.ts"
 
@@ -31,7 +32,8 @@ export const findUnorderable = Effect.fnUntraced(function*(
     CLEANUP_POLICY
   ])
   const remedies = [USE_CONSUMER_MODE, { text: "To accept that risk, set ordering: none" }]
-  return topics.flatMap(({ source, target }) => {
+  // No application reads a heartbeat's last value.
+  return topics.filter(({ source }) => !isHeartbeatTopic(flow, source)).flatMap(({ source, target }) => {
     const compacted = isCompacted(onSource.get(source)) ? source : isCompacted(onTarget.get(target)) ? target : null
     if (compacted === null) return []
     const message = `${compacted} is compacted, and a key could end with an old value on "${flow.target}": ${reason}`

@@ -17,7 +17,7 @@ import { ledgerTopicName } from "../../txn/ledger/ledgerTopic.ts"
 import { listTopics } from "../../util/plural.ts"
 import { listFirst } from "../../util/text.ts"
 import { orIfDenied } from "../../kafka/wire/denied.ts"
-import { partitionName, partitionNameOf, partitionNames } from "../../kafka/wire/partitionName.ts"
+import { partitionIndexes, partitionName, partitionNameOf, partitionNames } from "../../kafka/wire/partitionName.ts"
 import { OperationFailed, type WireError } from "../../kafka/wire/errors.ts"
 import type { Rec } from "../../kafka/wire/batch/records.ts"
 import { findReplay } from "../../flow/state/replays.ts"
@@ -287,8 +287,12 @@ const describeUnexplained = (
   { offsetsTopic, state }: { readonly offsetsTopic: string; readonly state: Mm2State }
 ): string | null => {
   if (!own.isFirstStart) return null
-  const unexplained = own.unexplained.filter(({ ownership, topic: { source } }) =>
-    !positioned.has(source) && ownership.wasSourceUnused !== true && startOf(flow, source) !== "latest"
+  // Without a control topic, every start looks like the first. Only the flow's group shows that it has mirrored a topic.
+  const hasOwnOffset = (topic: MirroredTopic): boolean =>
+    partitionIndexes(topic.partitions).some((partition) => own.positionOf(topic, partition).kind !== "none")
+  const unexplained = own.unexplained.filter(({ ownership, topic }) =>
+    !positioned.has(topic.source) && !hasOwnOffset(topic) && ownership.wasSourceUnused !== true &&
+    startOf(flow, topic.source) !== "latest"
   )
   if (unexplained.length === 0) return null
   const topics = listTopics(unexplained.map(({ target }) => target))
