@@ -302,7 +302,7 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
     invariant: 33,
     file: "mirror/transforms/maskJson.ts",
     find: /maskValue\(record, record\.value\)/,
-    replace: "record.value",
+    replace: "($&, record.value)",
     script: "masked-records"
   },
   "is-readier-than-a-group": {

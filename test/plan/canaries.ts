@@ -26,7 +26,7 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
     scene: "smaller-copy"
   },
   "real-keys-in-tombstones": {
-    rule: "the drill's invariants hold",
+    rule: "check refuses by name",
     file: "config/masks.ts",
     find: /only\?\.negate === true/,
     replace: "false",
