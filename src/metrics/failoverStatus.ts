@@ -81,7 +81,9 @@ export const TopicLocation = Schema.Struct({
   /** Its producers belong on the flow's target. */
   moved: Schema.Boolean,
   /** The groups that still read it on the flow's source. */
-  readers: Names
+  readers: Names,
+  /** Another flow mirrors it straight back. */
+  isTwoWay: Schema.optionalKey(Schema.Boolean)
 })
 export type TopicLocation = typeof TopicLocation.Type
 

@@ -21,6 +21,7 @@ import { startAfter } from "./otherDirection.ts"
 import type { OffsetBound } from "./run.ts"
 import type { Runs } from "./runs.ts"
 import {
+  findActivePair,
   findFirstUnmapped,
   findSourceMap,
   findSourceStart,
@@ -40,6 +41,8 @@ export type BoundName =
   | "floor"
   /** The offset after the flow's last record (targetTails.ts). */
   | "tail"
+  /** In a two-way topic: the first record that neither flow's map lists (frontiers.ts). */
+  | "frontier"
   /** A copy from before a replay, which the replay has not replaced. */
   | "superseded-copy"
   /** A copy that was written without the offset map (flow/state/periods.ts). */
@@ -107,10 +110,10 @@ export const findUnmappedEnd = (snapshot: TranslationSnapshot, of: MirroredParti
 
 /**
  * Returns the source offset below which such records may be anywhere on the target. In consumer mode that leaves out the records
- * that consumer mode has mirrored without the map: each follows its predecessor, so the floor bounds them.
+ * that consumer mode has mirrored without the map: each follows its predecessor, so the floor bounds them. A frontier does not.
  */
 const findUnboundedEnd = (snapshot: TranslationSnapshot, of: MirroredPartition): number =>
-  snapshot.rule === "order"
+  snapshot.rule === "order" && findActivePair(snapshot, of.topic.source) === null
     ? Math.max(snapshot.periodsOf(of).unmappedInShareMode, findEndByName(snapshot, of))
     : findUnmappedEnd(snapshot, of)
 
@@ -236,9 +239,21 @@ const isInGap = (snapshot: TranslationSnapshot, request: ResumeRequest, floor: n
   return isLastReadUnmapped && mayBeMirrored && hasRecordsAfterFloor
 }
 
+/** No consumer has read the target's records that the partner has yet to copy. This flow's future copies follow those. */
+const boundFrontier: FindBounds = (snapshot, request) => {
+  const frontier = snapshot.frontiers.get(partitionNameOf(request.target))
+  if (frontier === undefined) return [{ name: "frontier", offset: null, reason: IN_FLIGHT }]
+  // A frontier passes the copies that at-least-once has left without a map record, because the partner counts them as done.
+  const isUnordered = findFirstUnmapped(snapshot, request, request.position) < snapshot.periodsOf(request).unordered
+  return isUnordered
+    ? anywhere("unordered-period")
+    : [{ name: "frontier", offset: frontier.offset, exact: frontier.exact }]
+}
+
 /** The records that the map does not have yet are at or after the floor. The tail keeps a consumer before those of other producers. */
 const boundFutureCopies: FindBounds = (snapshot, request) => {
   const { partition, position, target, topic } = request
+  if (findActivePair(snapshot, topic.source) !== null) return boundFrontier(snapshot, request)
   const floor = findFloorAt(snapshot, request, findFirstUnmapped(snapshot, request, position))
   if (floor === null) return [{ name: "floor", offset: null, reason: IN_FLIGHT }]
   const back = snapshot.copiedBack(topic.source, partition)

@@ -23,8 +23,10 @@ import type { FlowRecords } from "../flow/control/otherControlTopics.ts"
 import { readOtherFlows } from "../topics/otherFlows.ts"
 import { listStoredRoutes } from "../flow/state/routes.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
+import { partitionName } from "../kafka/wire/partitionName.ts"
+import { applyReplays } from "./generations.ts"
 import { topicIdOf } from "./laneRecords.ts"
-import { ANY_CLUSTER, targetMapOf } from "./offsetMap.ts"
+import { ANY_CLUSTER, generationOf, targetMapOf } from "./offsetMap.ts"
 import { type OffsetsTopic, offsetsTopicName, openOffsetsTopic } from "./offsetsTopic.ts"
 import type { BlockReader } from "./restoreRuns.ts"
 import type { Runs } from "./runs.ts"
@@ -49,6 +51,10 @@ export interface CopiedBack {
   readonly isRead: boolean
   /** The other flow has promoted the topic at some time, so the two directions are a failover and a failback. */
   readonly hasCut: boolean
+  /** False if an open transaction hid the newest records of a map. */
+  readonly isComplete: boolean
+  /** While these stay the same, the maps have only grown. */
+  readonly basis: ReadonlyArray<unknown>
 }
 
 /** Finds what the other direction has done with a partition. Returns null if no flow is known to have copied the topic that way. */
@@ -61,13 +67,17 @@ interface SameNamedTopic {
   readonly openings: ReadonlyArray<Opening> | null
 }
 
+interface ReadMap extends Pick<OffsetsTopic, "map" | "history"> {
+  readonly isComplete: boolean
+}
+
 /** A source topic and the target topic of the same name. It has what `CopiedBack` needs, for all partitions. */
 interface TopicPair {
   /** Where auto.offset.reset started the other direction, by partition. */
   readonly starts: ReadonlyArray<number | null>
   /** Identifies the target topic in the other direction's maps. */
   readonly mapKey: string
-  readonly maps: ReadonlyArray<Pick<OffsetsTopic, "map" | "history">>
+  readonly maps: ReadonlyArray<ReadMap>
   readonly openings: ReadonlyArray<Opening> | null
   readonly hasCut: boolean
 }
@@ -87,7 +97,9 @@ const toCopiedBack = (pair: TopicPair, topic: string, partition: number): Copied
     began: Math.min(pair.starts[partition] ?? 0, ...maps.map(({ runs }) => runs.sourceStart)),
     opening: pair.openings === null ? null : pair.openings[partition] ?? NEW_PARTITION,
     isRead: pair.maps.length > 0,
-    hasCut: pair.hasCut
+    hasCut: pair.hasCut,
+    isComplete: pair.maps.every(({ isComplete }) => isComplete),
+    basis: [...pair.maps.map(({ map }) => map), ...entries.map(generationOf)]
   }
 }
 
@@ -107,6 +119,7 @@ export class OtherDirection {
   readonly #scope: Scope.Scope
   readonly #maps = new Map<string, OffsetsTopic>()
   #flows: ReadonlyArray<ReturnType<typeof toOtherFlow>> = []
+  #partners: ReadonlySet<string> = new Set()
   #searchedAtMs = -Infinity
   #pairs: ReadonlyMap<string, TopicPair> = new Map()
 
@@ -117,11 +130,15 @@ export class OtherDirection {
 
   /** Reads the new records of another flow's map. Returns null if the source is down, the flow has no map, or an ACL denies it. */
   readonly #readMap = Effect.fnUntraced({ self: this }, function*(this: OtherDirection, flow: string) {
-    if (this.#source === null || (yield* findTopic(this.#source, offsetsTopicName(flow))) === undefined) return null
+    if (this.#source === null) return null
+    const find = findTopic(this.#source, offsetsTopicName(flow))
+    // A partner's denied map is its pair's obstacle, and must not stop the sync of the other topics.
+    if ((yield* this.#partners.has(flow) ? orIfDenied(find, undefined) : find) === undefined) return null
     const map: OffsetsTopic = this.#maps.get(flow) ??
       (yield* Scope.provide(openOffsetsTopic(this.#source, flow, ANY_CLUSTER), this.#scope))
     this.#maps.set(flow, map)
-    return yield* orIfDenied(Effect.as(map.read, map), null)
+    const read = Effect.map(map.read, (isComplete): ReadMap => ({ map: map.map, history: map.history, isComplete }))
+    return yield* orIfDenied(read, null)
   })
 
   /** Updates the list of the flows that write to the source. */
@@ -152,14 +169,14 @@ export class OtherDirection {
         this.#flows.flatMap((flow) => flow.routes.map((route) => ({ ...route, flow }))),
         ({ target }) => target
       )
-      const read = new Map<string, OffsetsTopic | null>()
+      const read = new Map<string, ReadMap | null>()
       const pairs = new Map<string, TopicPair>()
       for (const { id, openings, topic } of candidates) {
         const flows = (routes.get(topic.source) ?? [])
           .filter(({ sourceId, targetId }) => sourceId === id && !wasRecreated(targetId, topic.sourceId))
           .map(({ flow }) => flow)
         for (const { name } of flows) if (!read.has(name)) read.set(name, yield* this.#readMap(name))
-        const maps = flows.flatMap(({ name }) => read.get(name) ?? []).map(({ history, map }) => ({ history, map }))
+        const maps = flows.flatMap(({ name }) => read.get(name) ?? [])
         const hasCut = flows.some(({ cutTopics }) => cutTopics.has(topic.source))
         if (maps.length > 0 || openings !== null) {
           const starts = flows[0]?.startOffsets.get(id) ?? []
@@ -172,12 +189,13 @@ export class OtherDirection {
 
   /**
    * Call before this flow's own map is read. Otherwise the other flow's map could cover one of this flow's copies that the
-   * own map does not list yet. `records` are this flow's control records.
+   * own map does not list yet. `records` are this flow's control records. `partners` have just been read, and need no search.
    */
   read(
     topics: ReadonlyArray<MirroredTopic>,
     targets: ReadonlyMap<string, TopicMetadata>,
-    records: ControlRecords
+    records: ControlRecords,
+    partners: ReadonlyArray<FlowRecords> = []
   ): Effect.Effect<FindCopiedBack, WireError> {
     return Effect.gen({ self: this }, function*() {
       const candidates = topics.flatMap((topic) => {
@@ -185,11 +203,21 @@ export class OtherDirection {
         return id === undefined ? [] : [{ topic, id, openings: findOpenings(records, topic, id) }]
       })
       yield* this.#searchIfDue(candidates)
+      this.#partners = new Set(partners.map(({ name }) => name))
+      const others = this.#flows.filter(({ name }) => !this.#partners.has(name))
+      this.#flows = [...partners.map(toOtherFlow), ...others]
       const pairs = yield* this.#readPairs(candidates)
       this.#pairs = pairs
+      for (const { name, records } of partners) {
+        const partner = this.#maps.get(name)
+        if (partner !== undefined) applyReplays(partner.map, records)
+      }
+      // Each offset of each group needs this several times.
+      const found = new Map<string, CopiedBack>()
       return (topic, partition) => {
         const pair = pairs.get(topic)
-        return pair === undefined ? null : toCopiedBack(pair, topic, partition)
+        if (pair === undefined) return null
+        return found.getOrInsertComputed(partitionName(topic, partition), () => toCopiedBack(pair, topic, partition))
       }
     })
   }

@@ -19,7 +19,13 @@ import {
   type ResumeRequest
 } from "./bounds.ts"
 import { generationOf, targetMapOf } from "./offsetMap.ts"
-import { findSourceMap, type MirroredPartition, toSourcePartition, type TranslationSnapshot } from "./snapshot.ts"
+import {
+  findActivePair,
+  findSourceMap,
+  type MirroredPartition,
+  toSourcePartition,
+  type TranslationSnapshot
+} from "./snapshot.ts"
 import { suitsUse } from "../topics/permission.ts"
 
 export interface ResumePoint {
@@ -48,6 +54,8 @@ const MAYBE_SHARED =
   `the offset may be early: it is held before records that another flow may have written. Grant READ on ${
     controlTopicName("")
   }* on the target, so that the flow can determine that. If that flow no longer writes there, resume --pass-over lets group sync pass them`
+
+const STRANDED = "the offset is held before records that the flow in the other direction has not copied"
 
 const APPROXIMATE =
   "the offset may be early: some records after it were mirrored without the offset map, or so long ago that the map no longer has them"
@@ -116,14 +124,23 @@ const findObstacle = (snapshot: TranslationSnapshot, request: ResumeRequest): st
   return explainUnusableMap(snapshot, name) ?? (hasUnknownReplay ? UNKNOWN_REPLAY : null)
 }
 
-const findOtherWriter = (snapshot: TranslationSnapshot, { partition, target, topic }: ResumeRequest): string | null => {
-  const back = snapshot.copiedBack(topic.source, partition)
+/** Why the topic's offsets are not translated, if that is because it is mirrored both ways. Otherwise null. */
+export const explainTwoWay = (snapshot: TranslationSnapshot, topic: string, partition: number): string | null => {
+  if (snapshot.isTwoWay(topic) !== true || findActivePair(snapshot, topic) !== null) return null
+  const back = snapshot.copiedBack(topic, partition)
   // After a promotion the two directions take turns, and their two maps together list every record.
-  const isFailback = back?.isRead === true && snapshot.transactional &&
-    (back.hasCut || snapshot.cutTopics.has(topic.source))
-  if (snapshot.isTwoWay(topic.source) === true && !isFailback) return TWO_WAY
+  const isFailback = back?.isRead === true && snapshot.transactional && (back.hasCut || snapshot.cutTopics.has(topic))
+  if (isFailback) return null
+  const pair = snapshot.pairs.get(topic)
+  if (pair === undefined || (pair.isPromoted && pair.obstacle === null)) return TWO_WAY
+  return `the topic is mirrored in both directions, and ${pair.obstacle?.reason ?? "the flow runs at-least-once"}`
+}
+
+const findOtherWriter = (snapshot: TranslationSnapshot, { partition, target, topic }: ResumeRequest): string | null => {
+  const twoWay = explainTwoWay(snapshot, topic.source, partition)
+  if (twoWay !== null) return twoWay
   if (snapshot.isShared(target.topic, topic.sourceId) === true) return SHARED_TARGET
-  return suitsUse("groups", topic) ? null : FOREIGN_TARGET
+  return snapshot.pairs.has(topic.source) || suitsUse("groups", topic) ? null : FOREIGN_TARGET
 }
 
 /** The partition in the flow's target topic, and in every topic that a transform routed to. */
@@ -147,6 +164,9 @@ export const findResumePoint = (
   const point = chooseLowest([...listBounds(snapshot, request), ...found], logStart)
   const otherWriter = findOtherWriter(snapshot, request)
   if (otherWriter !== null) return { ...withhold(point, otherWriter), hasOtherWriter: true }
+  if (point.bound === "foreign-record" && snapshot.pairs.has(request.topic.source)) {
+    return { ...point, reason: STRANDED }
+  }
   const mayBeShared = point.bound === "unlisted-record" &&
     snapshot.isShared(request.target.topic, request.topic.sourceId) === null
   return mayBeShared ? { ...point, reason: MAYBE_SHARED } : point

@@ -17,6 +17,7 @@
 import { sourceEndOf, exactRun, isOpen, looseRun, type OffsetBound, type Run, targetEndOf } from "./run.ts"
 import { MAX_BLOCK_RUNS } from "./runBlock.ts"
 import { RunTable } from "./runTable.ts"
+import { sumBy } from "../util/sum.ts"
 import { pinHiddenClass } from "../util/pinHiddenClass.ts"
 
 /** The part of a run that spans [first, last]. */
@@ -120,6 +121,13 @@ export const mergeLoose = (runs: ReadonlyArray<Run>): Run => {
   return looseRun(first.source, sourceEndOf(runs[runs.length - 1] as Run) - first.source, target, high)
 }
 
+const invert = (run: Run): Run =>
+  run.loose
+    ? looseRun(run.target, run.high - run.target + 1, run.source, sourceEndOf(run) - 1)
+    : exactRun(run.target, run.count, run.source)
+
+const countOf = ({ count }: Run): number => count
+
 const NO_LINKS = { source: 0, target: 0 }
 
 export class Runs {
@@ -210,7 +218,9 @@ export class Runs {
     const last = this.#runs.at(this.size - 1)
     if (last !== undefined && run.source < sourceEndOf(last)) return this.#insert([run])
     this.#raiseEnds(run)
+    const inverse = this.#extendInverse([run])
     this.#push(last, run)
+    this.#inverse = inverse
   }
 
   /** Adds runs that are usually sorted and disjoint, as those of a map record are. */
@@ -233,8 +243,19 @@ export class Runs {
     const from = this.#runs.indexAfter((runs[0] as Run).source)
     const end = this.#runs.indexAfter(sourceEnd - 1)
     const to = (this.#runs.at(end)?.source ?? Infinity) < sourceEnd ? end + 1 : end
-    const merged = overlayAll(this.#runs.slice(from, to), runs)
-    if (merged !== null) this.#spliceJoined(from, to, merged)
+    const old = this.#runs.slice(from, to)
+    const merged = overlayAll(old, runs)
+    if (merged === null) return
+    const fillsGaps = sumBy(merged, countOf) === sumBy(old, countOf) + sumBy(runs, countOf)
+    const inverse = fillsGaps ? this.#extendInverse(runs) : null
+    this.#spliceJoined(from, to, merged)
+    this.#inverse = inverse
+  }
+
+  /** Returns the inverse with these runs, which replace no other. Otherwise a growing map would be sorted again for each lookup. */
+  #extendInverse(runs: ReadonlyArray<Run>): Runs | null {
+    for (const run of runs) this.#inverse?.add(invert(run))
+    return this.#inverse
   }
 
   /** Includes one neighbour on each side, so that adjacent runs are joined. */
@@ -270,17 +291,11 @@ export class Runs {
     return run.high < targetStart ? { ...lowest, exact: true } : lowest
   }
 
-  /** The inverse map, from target offsets to source offsets. Loose runs stay loose. */
+  /** The inverse map, from target offsets to source offsets. Loose runs stay loose. It may grow with this map. */
   get inverse(): Runs {
     if (this.#inverse !== null) return this.#inverse
     const inverse = new Runs()
-    for (const run of this.#runs.slice().sort((a, b) => a.target - b.target)) {
-      inverse.add(
-        run.loose
-          ? looseRun(run.target, run.high - run.target + 1, run.source, sourceEndOf(run) - 1)
-          : exactRun(run.target, run.count, run.source)
-      )
-    }
+    for (const run of this.#runs.slice().sort((a, b) => a.target - b.target)) inverse.add(invert(run))
     this.#inverse = inverse
     return inverse
   }

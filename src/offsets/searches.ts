@@ -15,6 +15,7 @@ import type { BoundName, ResumeRequest } from "./bounds.ts"
 import { listCopies, selectArchived } from "./copyIndex.ts"
 import { startAfter } from "./otherDirection.ts"
 import {
+  findActivePair,
   findFirstUnmapped,
   type MappedPartition,
   type MapSnapshot,
@@ -110,8 +111,9 @@ export const listSearches = (
 ): ReadonlyArray<BoundSearch> => {
   const passed = between(Math.max(from, snapshot.target.starts.get(partitionNameOf(request.target)) ?? 0), to)
   if (passed.length === 0) return []
+  const hasFrontier = findActivePair(snapshot, request.topic.source) !== null
   const searches: ReadonlyArray<BoundSearch> = [
-    { name: "foreign-record", offsets: selectAfterCut(snapshot, request, passed) },
+    { name: "foreign-record", offsets: hasFrontier ? EMPTY : selectAfterCut(snapshot, request, passed) },
     {
       name: "unlisted-record",
       offsets: union(selectUnlisted(snapshot, request, passed), selectPossiblyShared(snapshot, request, passed))

@@ -7,6 +7,8 @@ import { partitionName, type TopicPartition } from "../kafka/wire/partitionName.
 import type { Cut } from "../flow/state/cuts.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
+import type { TwoWayPair, TwoWayPairs } from "../topics/twoWayPairs.ts"
+import type { OffsetBound } from "./run.ts"
 import type { CopyIndex } from "./copyIndex.ts"
 import { topicIdOf } from "./laneRecords.ts"
 import type { FloorRule, Floors } from "./lowerBounds.ts"
@@ -64,6 +66,8 @@ export interface MapSnapshot {
   readonly periodsOf: (at: MirroredPartition) => PeriodEnds
   /** What a flow in the other direction has copied from a target partition to the source. */
   readonly copiedBack: FindCopiedBack
+  /** The two-way topics that another flow mirrors straight back. Empty while the source is down. */
+  readonly pairs: TwoWayPairs
 }
 
 export interface TranslationSnapshot extends MapSnapshot {
@@ -71,6 +75,8 @@ export interface TranslationSnapshot extends MapSnapshot {
   readonly restored: FindRestored
   /** By target partition: the offset after the flow's last record and its markers (targetTails.ts). */
   readonly tails: PartitionOffsets
+  /** In a two-way topic, the tail is the first record that neither flow's map lists (frontiers.ts). */
+  readonly frontiers: ReadonlyMap<string, OffsetBound>
   /** The lowest offset that an unmapped copy from an unordered period can have. */
   readonly unorderedCopies: PartitionOffsets
   /** The target partitions that end before their mapped offsets, so were recreated or truncated. */
@@ -88,6 +94,15 @@ export interface TranslationSnapshot extends MapSnapshot {
 export interface ProgressSnapshot extends TranslationSnapshot {
   /** The progress of the flow's own group. It was fetched first, so the map has every record below it. */
   readonly progress: ProgressMap
+}
+
+/** The topic's pair, if its offsets are translated with a frontier. */
+export const findActivePair = (
+  { pairs, transactional }: Pick<MapSnapshot, "pairs" | "transactional">,
+  topic: string
+): TwoWayPair | null => {
+  const pair = pairs.get(topic)
+  return transactional && pair?.obstacle === null && !pair.isPromoted ? pair : null
 }
 
 export const findSourceMap = (map: OffsetMap, { partition, topic }: MirroredPartition): SourcePartitionMap | null =>

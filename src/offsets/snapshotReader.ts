@@ -20,6 +20,8 @@ import { isCutIn, listCuts, listOpenCuts } from "../flow/state/cuts.ts"
 import type { ControlLog } from "../flow/control/controlLog.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import type { FindSharedTargets } from "../topics/sharedTargets.ts"
+import type { TwoWayPairs } from "../topics/twoWayPairs.ts"
+import { FrontierTracker } from "./frontiers.ts"
 import type { TargetClassifier } from "./classifier.ts"
 import { indexCopies } from "./copyIndex.ts"
 import { applyReplays } from "./generations.ts"
@@ -30,6 +32,7 @@ import type { OtherDirection } from "./otherDirection.ts"
 import { UNRESTORED } from "./restoreRuns.ts"
 import { planUnorderedSearch } from "./searches.ts"
 import {
+  findActivePair,
   findSourceMap,
   type MappedPartition,
   type MapSnapshot,
@@ -37,7 +40,7 @@ import {
   toTargetPartition,
   type TranslationSnapshot
 } from "./snapshot.ts"
-import { TargetTails } from "./targetTails.ts"
+import { makeMarkerSelection, TargetTails } from "./targetTails.ts"
 import { readPeriods } from "../flow/state/periods.ts"
 
 export interface TranslatorOptions {
@@ -55,6 +58,7 @@ export interface TranslatorOptions {
   readonly findTwoWay: (
     topics: ReadonlyArray<MirroredTopic>
   ) => Effect.Effect<TranslationSnapshot["isTwoWay"], WireError>
+  readonly readPairs: (topics: ReadonlyArray<MirroredTopic>) => Effect.Effect<TwoWayPairs, WireError>
   readonly findSharedTargets: FindSharedTargets
 }
 
@@ -108,10 +112,20 @@ const indexOpenCuts = ({ records, target }: MapSnapshot): TranslationSnapshot["o
   return new Map(cuts.toReversed().map((cut) => [cut.target, cut]))
 }
 
+/**
+ * The pairs were read afresh, and so may have a topic that `isTwoWay` lacks. One that the partner has promoted is one-way, as long as
+ * the partner's map shows where its earlier copies came from.
+ */
+const addPairs = (pairs: TwoWayPairs, isTwoWay: TranslationSnapshot["isTwoWay"]) => (topic: string) => {
+  const pair = pairs.get(topic)
+  return (pair !== undefined && (!pair.isPromoted || pair.obstacle !== null)) || isTwoWay(topic)
+}
+
 export class TranslationReader {
   readonly #options: TranslatorOptions
   readonly #classifier: TargetClassifier
   readonly #tails: TargetTails
+  readonly #frontiers: FrontierTracker
   readonly #floors = new FloorTracker()
   readonly #lock = Semaphore.makeUnsafe(1)
   #hasReadMap = false
@@ -120,6 +134,7 @@ export class TranslationReader {
     this.#options = options
     this.#classifier = classifier
     this.#tails = new TargetTails(options.target, classifier)
+    this.#frontiers = new FrontierTracker(classifier, makeMarkerSelection(options.target))
   }
 
   get targets(): Effect.Effect<Pick<MapSnapshot["target"], "requested" | "topics">, WireError> {
@@ -164,9 +179,11 @@ export class TranslationReader {
   /** The order matters (lowerBounds.ts): the target's end offsets, then the source's, then the map. */
   get #readMap(): Effect.Effect<MapSnapshot, WireError> {
     return Effect.gen({ self: this }, function*() {
-      const { controlLog, offsets, other, rule, source, target, topics, transactional } = this.#options
+      const { controlLog, offsets, other, readPairs, rule, source, target, topics, transactional } = this.#options
       const targets = yield* this.targets
-      const copiedBack = yield* other.read(topics(), targets.topics, controlLog.cached())
+      const pairs = yield* readPairs(topics())
+      const partners = new Map(pairs.values().map(({ partner: name, records }) => [name, { name, records }]))
+      const copiedBack = yield* other.read(topics(), targets.topics, controlLog.cached(), [...partners.values()])
       const { found: ends, missing: unreachable } = yield* listReachableEndOffsets(
         target,
         toTopicLogs(targets.topics),
@@ -199,7 +216,8 @@ export class TranslationReader {
         target: { ...targets, starts, ends, unreachable },
         floors: this.#floors.current,
         periodsOf: ({ partition, topic }) => (periods.get(topic) ?? readPeriods(records, topic))(partition),
-        copiedBack
+        copiedBack,
+        pairs
       } satisfies MapSnapshot
     })
   }
@@ -208,15 +226,18 @@ export class TranslationReader {
     return this.#lock.withPermit(Effect.gen({ self: this }, function*() {
       const { findSharedTargets, findTwoWay, target, topics } = this.#options
       const snapshot = yield* this.#readMap
+      const frontiers = yield* this.#frontiers.read(snapshot)
+      const tails = yield* this.#tails.read(snapshot, (topic) => findActivePair(snapshot, topic) !== null)
       return {
         ...snapshot,
         restored: UNRESTORED,
-        tails: yield* this.#tails.read(snapshot),
+        tails: new Map([...tails, ...frontiers.entries().map(([name, { offset }]) => [name, offset] as const)]),
+        frontiers,
         unorderedCopies: yield* findUnorderedCopies(this.#classifier, snapshot),
         truncated: yield* findTruncated(target, snapshot),
         openCuts: indexOpenCuts(snapshot),
         cutTopics: new Set(listCuts(snapshot.records).map(({ topic }) => topic)),
-        isTwoWay: yield* findTwoWay(topics()),
+        isTwoWay: addPairs(snapshot.pairs, yield* findTwoWay(topics())),
         isShared: yield* findSharedTargets(snapshot.target.topics)
       }
     }))

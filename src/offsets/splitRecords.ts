@@ -37,7 +37,12 @@ export function* snapshotRecords({ clusterId, sources }: Splittable): Generator<
   }
 }
 
-/** Splits one large offset-map record into small ones, as `snapshotRecords` does for a whole map. */
+const hasDone = ({ sources }: MapRecord): number => Number(sources.some(({ done }) => done.length > 0))
+
+/**
+ * Splits one large offset-map record into small ones, as `snapshotRecords` does for a whole map. The runs come first. An open
+ * transaction may stop a reader between two pieces, and a done offset without its run would pass for a record that was left out.
+ */
 export const splitRecord = ({ clusterId, sources }: MapRecord): Iterable<MapRecord> =>
   snapshotRecords({
     clusterId,
@@ -48,4 +53,4 @@ export const splitRecord = ({ clusterId, sources }: MapRecord): Iterable<MapReco
         return [n, { ...targetMap, runs: { size: runs.length, slice } }]
       }))
     }))
-  })
+  }).toArray().sort((a, b) => hasDone(a) - hasDone(b))

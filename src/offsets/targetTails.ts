@@ -37,9 +37,22 @@ const findOnlyMarkers = <Tail extends PartitionRange>(target: Cluster, leader: n
   )
 }
 
-/** The offsets after the flow's last record in each target partition. */
-const listTailRanges = ({ copiedBack, copies, target: { ends, starts, topics } }: MapSnapshot) =>
-  [...topics.values()].flatMap(({ id: topicId, name: topic, partitions }) =>
+/** Returns those of the ranges that hold only markers. */
+export type SelectOnlyMarkers = <Tail extends PartitionRange & { readonly leader: number }>(
+  tails: ReadonlyArray<Tail>
+) => Effect.Effect<ReadonlySet<Tail>>
+
+export const makeMarkerSelection = (target: Cluster): SelectOnlyMarkers => (tails) =>
+  Effect.forEach(Map.groupBy(tails, ({ leader }) => leader), ([leader, led]) => findOnlyMarkers(target, leader, led), {
+    concurrency: CONCURRENCY
+  }).pipe(Effect.map((found) => new Set(found.flat())))
+
+/** The offsets after the flow's last record in each target partition, unless its topic is left out. */
+const listTailRanges = (
+  { copiedBack, copies, target: { ends, starts, topics } }: MapSnapshot,
+  isLeftOut: (topic: string) => boolean
+) =>
+  [...topics.values()].filter(({ name }) => !isLeftOut(name)).flatMap(({ id: topicId, name: topic, partitions }) =>
     partitions.map(({ leader, partition }) => {
       const name = partitionName(topic, partition)
       const endOfCopies = findEndOfCopies(copies, { topic, topicId, partition })
@@ -60,20 +73,15 @@ export class TargetTails {
     this.#classifier = classifier
   }
 
-  read(snapshot: MapSnapshot): Effect.Effect<PartitionOffsets> {
+  read(snapshot: MapSnapshot, isLeftOut: (topic: string) => boolean = () => false): Effect.Effect<PartitionOffsets> {
     return Effect.gen({ self: this }, function*() {
-      const ranges = listTailRanges(snapshot)
+      const ranges = listTailRanges(snapshot, isLeftOut)
       const open = ranges.filter(({ followsCopy, from, name, to }) => {
         // A committed transaction ends in a marker, so a single offset after its last record needs no fetch.
         const isMarker = to === from + 1 && followsCopy && snapshot.transactional && this.#withMarkers.has(name)
         return to > from && !isMarker
       })
-      const onlyMarkers = yield* Effect.forEach(
-        Map.groupBy(open, ({ leader }) => leader),
-        ([leader, led]) => findOnlyMarkers(this.#target, leader, led),
-        { concurrency: CONCURRENCY }
-      )
-      const empty = new Set(onlyMarkers.flat())
+      const empty = yield* makeMarkerSelection(this.#target)(open)
       const foreign = yield* Effect.forEach(
         open,
         (at) =>

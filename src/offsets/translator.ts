@@ -167,7 +167,10 @@ export class Translator {
     return Effect.flatMap(restoreSnapshot(snapshot, request, current), (restored) => {
       const { exact, offset } = findResumePoint(restored, request, [])
       if (offset === null || offset >= current) return Effect.succeed(0)
-      if (exact) return Effect.succeed(size(selectUnread(restored, request, between(offset, current))))
+      // Past a frontier, the target has unread records that no map lists.
+      if (exact && !restored.pairs.has(request.topic.source)) {
+        return Effect.succeed(size(selectUnread(restored, request, between(offset, current))))
+      }
       const end = Math.min(current, restored.target.ends.get(partitionNameOf(request.target)) ?? current)
       return this.#countOnTarget(restored, request, omitRead(restored, request, between(offset, end)))
     })

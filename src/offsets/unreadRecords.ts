@@ -65,7 +65,10 @@ export const selectUnread = (snapshot: TranslationSnapshot, request: ResumeReque
 export const omitRead = (snapshot: TranslationSnapshot, request: ResumeRequest, offsets: RangeSet): RangeSet => {
   const { position, target } = request
   const { copies, superseded } = listCopies(snapshot.copies, toTargetPartition(snapshot, target), offsets, position)
-  const originals = listOriginals(snapshot, request).flatMap((runs) => runsBelow(runs.all, position))
+  const from = offsets[0]?.first ?? Infinity
+  const originals = listOriginals(snapshot, request).flatMap((runs) =>
+    runsBelow([...runs.scanReaching(from)], position)
+  )
   return subtract(
     offsets,
     rangeSet([...copies, ...superseded, ...toTargetRanges(originals.filter(({ loose }) => !loose))])

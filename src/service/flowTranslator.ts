@@ -9,6 +9,8 @@ import type { ConnectedFlow } from "../topics/connectedFlow.ts"
 import type { MirroredTopic } from "../topics/selectTopics.ts"
 import { watchOtherWriters } from "../topics/sharedTargets.ts"
 import { loopsBack } from "../topics/topology.ts"
+import { findTwoWay } from "../flow/state/homes.ts"
+import { NO_PAIRS, readPairs } from "../topics/twoWayPairs.ts"
 import { findTwoWayTopics } from "../topics/twoWayTopics.ts"
 
 export interface TranslatedFlow extends Pick<ConnectedFlow, "flow" | "clusters" | "controlLog"> {
@@ -30,6 +32,8 @@ const chooseFloorRule = ({ flow, guarantee }: TranslatedFlow): FloorRule => {
 export const makeFlowTranslator = Effect.fnUntraced(function*(options: TranslatedFlow, offsets: OffsetMapReader) {
   const { clusters, config, controlLog, flow, guarantee, isSourceDown = false, topics } = options
   const source = isSourceDown ? null : clusters.source
+  const mayBeTwoWay = (topic: string): boolean =>
+    loopsBack(config, flow, topic) || findTwoWay(controlLog.cached(), topic) !== undefined
   return new Translator({
     source,
     target: clusters.target,
@@ -43,8 +47,10 @@ export const makeFlowTranslator = Effect.fnUntraced(function*(options: Translate
     // Without the source, it is unknown (null) whether a loop that the file allows is really in use.
     findTwoWay: (mirrored) =>
       isSourceDown
-        ? Effect.succeed((topic: string) => loopsBack(config, flow, topic) ? null : false)
+        ? Effect.succeed((topic: string) => mayBeTwoWay(topic) ? null : false)
         : findTwoWayTopics(config, flow, clusters, mirrored),
+    readPairs: (mirrored) =>
+      isSourceDown ? Effect.succeed(NO_PAIRS) : readPairs(options, mirrored, controlLog.cached()),
     findSharedTargets: watchOtherWriters(config, flow, clusters, controlLog.cached)
   })
 })

@@ -22,6 +22,8 @@ import { watchMirrors } from "../sync/groups/internalGroups.ts"
 import { nowMs } from "../kafka/wire/retry.ts"
 import { listStoredGroups, readStoredGroups } from "../flow/state/groups.ts"
 import { listReachableGroups } from "../kafka/admin/groups.ts"
+import { hasPartner, planTwoWay } from "../flow/state/homes.ts"
+import { expectsPartner, NO_PAIRS, readPairs } from "../topics/twoWayPairs.ts"
 import { makeHandOverReader } from "../sync/groups/handOvers.ts"
 
 export interface GroupTaskOptions
@@ -69,6 +71,7 @@ export const makeGroupTask = (options: GroupTaskOptions): GroupTask => {
   })
 
   const pass = Effect.gen(function*() {
+    if (flow.offsets.syncGroups && (yield* storeNewPairs(options))) sync.unchanged?.forget()
     if (sync.topics().length === 0) {
       onGroups([])
       yield* options.synced.withheld.flush()
@@ -90,6 +93,24 @@ export const makeGroupTask = (options: GroupTaskOptions): GroupTask => {
   }
   return { name: "groups", intervalMs: flow.offsets.syncGroupsIntervalMs, pass, passGroups }
 }
+
+/**
+ * Stores that a flow of another file has begun to mirror a topic back, and returns whether one has. That permits group sync in a topic
+ * that others use, and outdates the offsets that it has synced. A failure changes nothing, and the pass reports its cause.
+ */
+const storeNewPairs = Effect.fnUntraced(function*(options: GroupTaskOptions) {
+  const { controlLog, flow, follower, synced, topics } = options
+  const unpaired = topics().filter(({ source }) =>
+    follower.commands.may("groups", source) && !hasPartner(controlLog.cached(), source)
+  )
+  const pairs = expectsPartner(flow) ? yield* readPairs(options, unpaired, controlLog.cached()) : NO_PAIRS
+  yield* synced.write(
+    [...pairs].flatMap(([topic, { obstacle, partner }]) =>
+      planTwoWay(controlLog.cached(), topic, { partner, obstacle: obstacle?.reason ?? null })
+    )
+  )
+  return pairs.size > 0
+}, Effect.orElseSucceed(() => false))
 
 const listPermittedTopics = ({ controlLog, follower, topics }: GroupTaskOptions) => {
   const may = makePermission(controlLog.cached(), follower.commands)

@@ -1,5 +1,7 @@
 /** The settings of a flow that the flows of other files must know, even while it is stopped. Pure. */
 import { Schema } from "effect"
+import { offsetModeOf } from "../config/offsetMode.ts"
+import { isPlacedByKey } from "../config/partitioning.ts"
 import { compilePatterns } from "../config/pattern.ts"
 import { isSameNode } from "../config/sameCluster.ts"
 import { isHeaderFilter } from "../config/transforms.ts"
@@ -17,7 +19,9 @@ export const FlowProfileRecord = defineKind(
     topics: Schema.Array(Text),
     topicsExclude: Schema.Array(Text),
     /** It passes on copies in each topic that topic.mapping does not map to itself. Releases up to 0.12.0 omit this. */
-    passesOnRenamed: Schema.optionalKey(Schema.Boolean)
+    passesOnRenamed: Schema.optionalKey(Schema.Boolean),
+    /** The result of `findTwoWayObstacle`. Releases up to 0.13.0 omit this. */
+    twoWayObstacle: Schema.optionalKey(Schema.NullOr(Text))
   })),
   withFlow("flow")
 )
@@ -36,6 +40,15 @@ const passesOnRenamed = (config: ResolvedConfig, flow: ResolvedFlow): boolean =>
   flow.replicationPolicy === "default" && !mayFilterCopies(flow) &&
   !config.flows.some(({ target }) => isSameNode(config, target, flow.source))
 
+/** Why the flow's offset map cannot serve to sync the groups of a two-way topic, or null. The text follows the flow's name. */
+export const findTwoWayObstacle = (flow: ResolvedFlow): string | null => {
+  if (offsetModeOf(flow).keepsOffsets) return "has offsets: equal"
+  if (!offsetModeOf(flow).isTransactional) return "has delivery.guarantee: at-least-once"
+  if (!flow.offsets.map) return "has offset.map.enabled: false"
+  if (isPlacedByKey(flow)) return "places records by key (partitioning)"
+  return flow.transforms.length > 0 ? "has transforms" : null
+}
+
 /** Only a process that starts replaces a stored profile, because during a rolling change that process has the newer file. */
 export const planProfile = (
   config: ResolvedConfig,
@@ -48,7 +61,8 @@ export const planProfile = (
     keepsNames: flow.replicationPolicy === "identity",
     topics: flow.topics,
     topicsExclude: flow.topicsExclude,
-    passesOnRenamed: passesOnRenamed(config, flow)
+    passesOnRenamed: passesOnRenamed(config, flow),
+    twoWayObstacle: findTwoWayObstacle(flow)
   })
   const stored = records.get(key)
   return stored === undefined || (isStart && stored !== value) ? [[key, value]] : []

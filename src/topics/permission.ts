@@ -9,6 +9,7 @@ import { type FlowCommands, readCommands } from "../flow/state/flowCommands.ts"
 import type { TargetUse, TopicAction } from "../flow/state/topicStates.ts"
 import type { ControlRecords } from "../flow/control/recordKind.ts"
 import { wasRecreated } from "../kafka/wire/topicId.ts"
+import { hasPartner } from "../flow/state/homes.ts"
 import { indexOwnership } from "../flow/state/ownership.ts"
 import { findTargetId, listStoredRoutes } from "../flow/state/routes.ts"
 import { readHistory } from "../flow/state/topicHistory.ts"
@@ -50,7 +51,7 @@ const APPENDING: ReadonlyArray<TargetAction> = ["records", "schemas", "replays"]
  * ("records") or read ("group") the next two. The last four have the source's records already, or may have been promoted.
  */
 const PERMITTED_TO_OTHERS: Readonly<Record<Exclude<TargetUse, "owned">, ReadonlyArray<TargetAction>>> = {
-  // The offsets of such a topic are translated only for a failback (offsets/resume.ts).
+  // The offsets of such a topic are translated only with the other direction's map (offsets/resume.ts).
   "two-way": [...APPENDING, "partitions", "groups"],
   shared: [...APPENDING, "partitions", "limits"],
   // More partitions would send the applications' keys to other partitions.
@@ -84,7 +85,11 @@ export const makePermission = (
   return (action, route, targetId) => {
     const { needsCreation = action === "deletion", source, sourceId = "", target: name } = route
     if (!suitsState(commands, action, source)) return false
-    if (targetId === undefined || !suitsUse(action, route)) return false
+    // A partner copies the records of the topic's other producers, whichever of the two flows has examined it first.
+    const isPaired = action === "groups" && hasPartner(records, source)
+    const suits = (of: Pick<PermissionRoute, "use">): boolean =>
+      suitsUse(action, of) || (isPaired && suitsUse("records", of))
+    if (targetId === undefined || !suits(route)) return false
     // A command's routes come from the control topic and have no `use`.
     const storedId = () => action === "management" ? readHistory(records).targetName(name).examined?.id : undefined
     const id = targetId === LAST_REFRESH ? storedId() : targetId
@@ -95,6 +100,6 @@ export const makePermission = (
     const ownership = findOwnership({ name, id })
     if (needsCreation) return ownership?.isCreated === true
     // A topic that has replaced the flow's copy may be anyone's until it is examined.
-    return ownership === null ? action !== "replacement" && !wasWritten(name) : suitsUse(action, ownership)
+    return ownership === null ? action !== "replacement" && !wasWritten(name) : suits(ownership)
   }
 }

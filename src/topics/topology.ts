@@ -146,6 +146,10 @@ export const namesSourceOf = (config: ResolvedConfig, flow: ResolvedFlow, target
 export const mayMirrorTopic = (config: ResolvedConfig, flow: ResolvedFlow, topic: string): boolean =>
   targetName(config, flow, topic) !== null
 
+/** Whether the flow would mirror this source topic under its own name. */
+export const keepsName = (config: ResolvedConfig, flow: ResolvedFlow, topic: string): boolean =>
+  targetName(config, flow, topic) === topic
+
 /** Whether the flow would write to a target topic from a topic of another name, to which no flow mirrors the records back. */
 export const writesRenamedCopy = (config: ResolvedConfig, flow: ResolvedFlow, target: string): boolean =>
   getEdge(config, flow).results.getOrInsertComputed(

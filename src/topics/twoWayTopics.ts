@@ -1,6 +1,6 @@
 /**
- * Determines which topics are really mirrored both ways. Group offsets are not translated for those, and a copy's configs
- * and ACLs are not synced back to its origin.
+ * Determines which topics are really mirrored both ways. Group offsets are translated for those only with a partner's
+ * offset map (twoWayPairs.ts), and a copy's configs and ACLs are not synced back to its origin.
  *
  * A flow of another file counts while its control topic shows that it mirrors the copy back (`findMirroredBack`).
  *

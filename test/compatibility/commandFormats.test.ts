@@ -2,6 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { readCommands } from "../../src/flow/state/flowCommands.ts"
+import { planFoundHome, planMovedHome, TwoWayTopicRecord } from "../../src/flow/state/homes.ts"
 import * as Kinds from "../kit/controlRecords.ts"
 import { removeTopic } from "../modules/service/removeTopic.ts"
 import { hasRead } from "../modules/service/worldGroups.ts"
@@ -140,6 +141,24 @@ describe("the control records of commands", () => {
       Kinds.FlowProfileRecord.make([], { ...profile, passesOnRenamed: true })[1],
       `{"passesOnCopies":true,"keepsNames":false,"topics":[".*"],"topicsExclude":["a"],"passesOnRenamed":true}`
     )
+  })
+
+  it("keep the bytes of a two-way topic, and of a group's home in it", () => {
+    const profile = { passesOnCopies: false, keepsNames: true, topics: [], topicsExclude: [], twoWayObstacle: null }
+    assert.deepStrictEqual([
+      Kinds.FlowProfileRecord.make([], profile),
+      TwoWayTopicRecord.make(["orders"], { partner: "back", obstacle: null }),
+      planFoundHome("app", "orders", { turn: 0, at: "source" }),
+      planMovedHome("app", "orders", 1)
+    ], [
+      [
+        `["profile"]`,
+        `{"passesOnCopies":false,"keepsNames":true,"topics":[],"topicsExclude":[],"twoWayObstacle":null}`
+      ],
+      [`["two-way","orders"]`, `{"partner":"back","obstacle":null}`],
+      [`["home","app","orders","sync"]`, `{"turn":0,"at":"source"}`],
+      [`["home","app","orders","command"]`, `{"turn":1,"at":"target"}`]
+    ])
   })
 
   it("keep the bytes of the defaults in a config baseline", () => {

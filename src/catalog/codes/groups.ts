@@ -218,7 +218,7 @@ export const GROUP_FINDINGS = {
     remedy: "Let the group catch up on the primary first",
     acceptableIf: "the application tolerates duplicates",
     about:
-      "A group will read some records again on the target. The records that it has read and those that it has not are mixed there, for example because they were mirrored out of order. onceover places the group before the first unread one. A share group likewise gets the records again that it has [finished after its start offset](mirrored.md#share-groups). If the group lags, letting it catch up on the source often avoids that. `promote --group` also reports a group that has read further on the source in a topic that is already promoted, and gives the command that moves it forward. `promote` gives the same command if it has moved a group, but could not advance it past the records that the flow wrote meanwhile."
+      "A group will read some records again on the target. The records that it has read and those that it has not are mixed there, for example because they were mirrored out of order, or because [both clusters produce](../guides/two-regions.md#order-and-rereads). onceover places the group before the first unread one. A share group likewise gets the records again that it has [finished after its start offset](mirrored.md#share-groups). If the group lags, letting it catch up on the source often avoids that. `promote --group` also reports a group that has read further on the source in a topic that is already promoted, and gives the command that moves it forward. `promote` gives the same command if it has moved a group, but could not advance it past the records that the flow wrote meanwhile."
   },
   "group-ahead": {
     ...APPLICATION,

@@ -188,7 +188,7 @@ export const GUARD_FINDINGS = {
     ...RUN,
     severity: "warning",
     about:
-      "Group offsets are not synced for topics that are mirrored both ways. After a failover, reset their groups by timestamp."
+      "Group offsets cannot be synced in a topic that is mirrored both ways, and the message says why. They are synced only if [two flows mirror it under one name](../guides/two-regions.md), exactly-once and without transforms, if no third flow writes to it, and if each may READ the other's offset map. Otherwise, reset its groups by timestamp after a failover. An offset that was synced earlier may skip records."
   },
   "topic-not-selected": {
     ...RUN,

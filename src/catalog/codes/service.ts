@@ -105,6 +105,6 @@ export const SERVICE_FINDINGS = {
     headline: ({ target }) => `"${target}" is the primary, and it is unprotected`,
     remedy: "Run reverse once the old primary is back",
     about:
-      "Every topic is promoted and the old primary does not respond, so new records exist on only one cluster. When the old primary is back, run `reverse`. If it will not return, stop the flow."
+      "Every topic is promoted and the old primary does not respond, so new records exist on only one cluster. When the old primary is back, run `reverse`, or `resume` if its topics are [mirrored both ways](../guides/two-regions.md#lose-a-region). If it will not return, stop the flow."
   }
 } as const satisfies FindingDefinitions

@@ -1,6 +1,7 @@
 /** On which cluster the clients of each topic and group belong. Pure. */
 import type { FailoverStatus, GroupLocation, TopicLocation } from "../../metrics/failoverStatus.ts"
 import { readCommands } from "../../flow/state/flowCommands.ts"
+import { hasPartner } from "../../flow/state/homes.ts"
 import { toTopicState } from "../../flow/state/topicStates.ts"
 import { knownOr } from "../../flow/findings/observed.ts"
 import { listTopicsOf } from "./groupInventory.ts"
@@ -20,7 +21,9 @@ const listStates = ({ inventory, pending, promoted }: LocatedSnapshot): Readonly
 
 /** Leaves out the topics and groups that the file does not select. */
 export const locateClients = (snapshot: LocatedSnapshot): ClientLocations => {
-  const { hasMoved } = readCommands(snapshot.records)
+  const commands = readCommands(snapshot.records)
+  const hasMoved = (group: string, topic: string): boolean =>
+    commands.hasMoved(group, topic) || commands.findHome(group, topic)?.at === "target"
   const states = listStates(snapshot)
   const isMoved = (topic: string): boolean => states.get(topic) === "promoted" || states.get(topic) === "reversed"
   const readers = new Map<string, Array<string>>(states.keys().map((topic) => [topic, []]))
@@ -42,6 +45,12 @@ export const locateClients = (snapshot: LocatedSnapshot): ClientLocations => {
     )
   }
   const topics = [...states].sort(([a], [b]) => a < b ? -1 : 1)
-    .map(([topic, state]) => ({ topic, state, moved: isMoved(topic), readers: readers.get(topic) ?? [] }))
+    .map(([topic, state]) => ({
+      topic,
+      state,
+      moved: isMoved(topic),
+      readers: readers.get(topic) ?? [],
+      ...hasPartner(snapshot.records, topic) && { isTwoWay: true }
+    }))
   return { groups, topics }
 }

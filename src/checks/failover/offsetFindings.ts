@@ -99,6 +99,14 @@ const adviseOnStuck = (at: OffsetContext, group: string, stuck: Offsets): Readon
   }
   const local = stuck.find(({ obstacle }) => obstacle === "local")
   if (local !== undefined) return adviseOnLocalGroup(at, group, { isRunning: local.isRunning === true })
+  if (stuck.some(({ obstacle }) => obstacle === "away")) {
+    return [
+      {
+        text:
+          `It has also committed on "${flow.source}". Follow the status of the flow from "${flow.target}", which names it`
+      }
+    ]
+  }
   if (stuck.some(({ obstacle }) => obstacle === "acl")) return [{ text: "Grant that ACL, which a commit needs" }]
   if (stuck.some(({ obstacle }) => obstacle === "other-writer")) {
     return [{ text: "Add the group to groups.exclude, and reset it by timestamp after a failover" }]
@@ -115,13 +123,21 @@ const adviseOnStuck = (at: OffsetContext, group: string, stuck: Offsets): Readon
   }]
 }
 
+/** An offset that was synced before another writer became known is no safer than none. */
+const describeStart = (stuck: Offsets): string => {
+  if (!stuck.some(({ obstacle }) => obstacle === "other-writer")) return ""
+  return stuck.some(({ targetCurrent }) => targetCurrent !== null)
+    ? ". Its offsets there may skip records"
+    : ". It would start there at its auto.offset.reset"
+}
+
 const findStuck: OffsetRule = (at, group, offsets) =>
   [...Map.groupBy(offsets.filter(isStuck), ({ reason, state }) => reason ?? state)].map(([reason, stuck]) => {
     const where = stuck.some(({ topic }) => topic === "") ? "" : ` in ${listPartitions(stuck)}`
     return makeFinding(
       "group-not-movable",
       aboutGroup(group),
-      `group ${group} cannot be moved to "${at.flow.target}"${where}: ${reason}`,
+      `group ${group} cannot be moved to "${at.flow.target}"${where}: ${reason}${describeStart(stuck)}`,
       { remedies: adviseOnStuck(at, group, stuck), cause: { task: GROUPS_TASK } }
     )
   })
@@ -211,9 +227,15 @@ const findRereads: OffsetRule = ({ flow }, group, offsets) => {
   const what = records === null ? "may read some records" : `${verb} ${pluralize(records, "record")}`
   // If a group is ahead on the target, `reason` describes that, and not why it reads records again.
   const explained = early.find(({ ahead, reason }) => ahead === null && reason !== null)
-  const why = explained?.reason ?? (hasFinished ? ONLY_START_OFFSET : "the records have another order there")
+  const isTwoWay = early.some(({ hasHome }) => hasHome)
+  const order = isTwoWay
+    ? "the records of the two clusters have another order there"
+    : "the records have another order there"
+  const why = explained?.reason ?? (hasFinished ? ONLY_START_OFFSET : order)
   const text = hasFinished
     ? `Let it finish its remaining records on "${flow.source}" first`
+    : isTwoWay
+    ? `To avoid that, pause the producers of one cluster, and let the group catch up on "${flow.source}" first`
     : `If the group lags, let it catch up on "${flow.source}" first`
   return [makeFinding(
     "group-rereads",

@@ -62,9 +62,13 @@ export const listLastingFindings = (snapshot: FailoverSnapshot): ReadonlyArray<F
     ...groups.filter(({ empty }) => empty !== true).map(({ id }) => id),
     ...offsets.filter(({ isMirrored }) => !isMirrored).map(({ group }) => group)
   ])
-  return listFindings(snapshot).filter(({ code, subject }) =>
-    !isTransient(code) || (subject.kind === "group" && !changing.has(subject.name))
-  )
+  // While both clusters produce, a group would always read a few records again. Only a move has to accept that.
+  const twoWay = new Set(offsets.filter(({ hasHome }) => hasHome).map(({ group }) => group))
+  const isExpected = ({ code, records, subject }: Finding): boolean =>
+    code === "group-rereads" && records !== null && twoWay.has(subject.name)
+  return listFindings(snapshot)
+    .filter(({ code, subject }) => !isTransient(code) || (subject.kind === "group" && !changing.has(subject.name)))
+    .map((finding) => isExpected(finding) ? { ...finding, severity: "note" } : finding)
 }
 
 /** Reads how to replace the copies with these findings. Without its source topic, a copy is all that is left, so it stays. */

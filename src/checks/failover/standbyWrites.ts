@@ -40,15 +40,14 @@ const listWatchedRanges = (
   snapshot: TranslationSnapshot,
   topics: ReadonlyArray<MirroredTopic>
 ): ReadonlyArray<WatchedRange> => {
-  const { isShared, isTwoWay, records, target } = snapshot
+  const { isShared, isTwoWay, pairs, records, target } = snapshot
   const findStarts = findExclusiveStarts(snapshot.map, records)
   // The control records were read after the end offsets, so a topic that has just been promoted is left out.
   const may = makePermission(records)
   return topics.filter((topic) => may("groups", topic, LAST_REFRESH)).flatMap((topic) => {
     const copy = target.topics.get(topic.target)
-    if (copy === undefined || isShared(topic.target, topic.sourceId) === true || isTwoWay(topic.source) !== false) {
-      return []
-    }
+    const hasProducers = isTwoWay(topic.source) !== false || pairs.has(topic.source)
+    if (copy === undefined || isShared(topic.target, topic.sourceId) === true || hasProducers) return []
     const findStart = findStarts(topic, copy.id)
     return copy.partitions.map(({ partition }) => {
       const at = { topic: copy.name, topicId: copy.id, partition }

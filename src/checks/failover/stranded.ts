@@ -1,5 +1,6 @@
 /** Stranded records: those of a promoted topic that the old primary has past the cut, and that were never mirrored. */
 import { Effect } from "effect"
+import { hasPartner } from "../../flow/state/homes.ts"
 import { describeTopicConfigs } from "../../kafka/admin/describeConfigs.ts"
 import { listHighWatermarks, listLastStableOffsets, listStartOffsets } from "../../kafka/admin/listOffsets.ts"
 import { whyIrreversible } from "../../config/reverseFlow.ts"
@@ -30,6 +31,8 @@ export interface StrandedCount extends TopicPartition {
 
 export interface StrandedTail extends StrandedCount {
   readonly isCompacted: boolean
+  /** Another flow mirrors the topic back, so `records` includes its copies. */
+  readonly isTwoWay: boolean
 }
 
 const CONCURRENCY = 8
@@ -116,7 +119,11 @@ export const readStrandedTails = Effect.fnUntraced(
     const found = (yield* countStranded(source, kept, records, SNAPSHOT_LIMIT)).filter((one) => one.records > 0)
     if (found.length === 0) return []
     const compacted = new Set(yield* findCompacted([source], [...new Set(found.map(({ topic }) => topic))]))
-    return found.map((count): StrandedTail => ({ ...count, isCompacted: compacted.has(count.topic) }))
+    return found.map((count): StrandedTail => ({
+      ...count,
+      isCompacted: compacted.has(count.topic),
+      isTwoWay: hasPartner(records, count.topic)
+    }))
   }
 )
 
@@ -153,12 +160,22 @@ const adviseOnStranded = (
   ]
 }
 
+export const adviseOnTwoWay = (file: string, { name, source }: ResolvedFlow): Remedy => ({
+  text: `To mirror both ways again once "${source}" is back, which also copies its stranded records`,
+  command: makeCommand("resume", file, { flow: name })
+})
+
 export const findStrandedRecords = (
   file: string,
   flow: ResolvedFlow,
   tails: ReadonlyArray<StrandedTail>
 ): ReadonlyArray<Finding> =>
   [...Map.groupBy(tails, ({ topic }) => topic)].map(([topic, ofTopic]) => {
+    if (ofTopic.some(({ isTwoWay }) => isTwoWay)) {
+      const message =
+        `${topic} is promoted, so "${flow.target}" does not get the records that were produced to it on "${flow.source}"`
+      return makeFinding("records-past-cut", aboutTopic(topic), message, { remedies: [adviseOnTwoWay(file, flow)] })
+    }
     const where = listFirst(ofTopic.map((tail) => `${partitionNameOf(tail)} from offset ${tail.offset}`).sort())
     const count = ofTopic.reduce((sum, { records }) => sum + records, 0)
     const isExact = ofTopic.every(({ records }) => records < SNAPSHOT_LIMIT)

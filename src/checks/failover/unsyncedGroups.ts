@@ -1,6 +1,9 @@
 /** Without the source: the groups that did not have their translated offsets when group sync last compared them. Pure. */
 import { makeGroupCommand } from "../../flow/findings/adminCommand.ts"
-import { aboutGroup, type Finding, makeFinding, type Remedy } from "../../flow/findings/finding.ts"
+import type { ControlRecords } from "../../flow/control/recordKind.ts"
+import { findStoredHome, findTwoWay } from "../../flow/state/homes.ts"
+import { listTopics } from "../../util/plural.ts"
+import { aboutFlow, aboutGroup, type Finding, makeFinding, type Remedy } from "../../flow/findings/finding.ts"
 import { inOrder } from "../../flow/findings/remedy.ts"
 import { readMovedGroups } from "../../flow/state/flowCommands.ts"
 import { readStoredGroups } from "../../flow/state/groups.ts"
@@ -46,8 +49,10 @@ export const findLastKnownAhead = (snapshot: TopicSnapshot): ReadonlyArray<Findi
 /** A group whose translated offsets group sync has withheld. */
 export interface UnsyncedGroup {
   readonly id: string
-  /** Otherwise its id belongs to a group of another type on the target. */
+  /** Otherwise its id belongs to a group of another type on the target, unless it is `isTwoWay`. */
   readonly isLocal: boolean
+  /** It was synced before the flow knew that its topic is mirrored both ways, and can no longer be. */
+  readonly isTwoWay?: true
   /** Null if no translated offsets are stored, as by an earlier release. */
   readonly kind: GroupKind | null
   readonly reason: string
@@ -65,19 +70,45 @@ export const listUnsyncedGroups = (
     ...stored.listWithheld().flatMap(({ group, kind, target }) => targets.has(target) ? [[group, kind] as const] : [])
   ])
   const [exclusionOf, moved] = [makeExclusion(flow.offsets), readMovedGroups(records)]
-  return [...kinds].filter(([id]) => exclusionOf(id) === null && !moved.has(id)).map(([id, kind]) => {
+  const outdated = stored.listSynced().flatMap(({ group: id, target }) => {
+    const obstacle = targets.has(target) ? findTwoWay(records, target)?.obstacle ?? null : null
+    if (obstacle === null || findStoredHome(records, id, target) !== undefined) return []
+    const reason =
+      `its offsets in ${target} on "${flow.target}" may be past records that were produced there: ${obstacle}`
+    return [{ id, isLocal: false, isTwoWay: true, kind: null, reason } as const]
+  })
+  const withheld = [...kinds].map(([id, kind]) => {
     const isLocal = verdicts.has(id)
     const reason = isLocal
       ? `the group has committed offsets of its own on "${flow.target}"`
       : `"${flow.target}" has a group of another type with this id`
     return { id, isLocal, kind, reason }
   })
+  const byId = new Map([...withheld, ...outdated].map((group) => [group.id, group]))
+  return [...byId.values()].filter(({ id }) => exclusionOf(id) === null && !moved.has(id))
 }
+
+/** The two-way topics in which no group was synced. The target may not even list those groups. */
+export const findUnsyncedTopics = (
+  flow: TopicSnapshot["flow"],
+  records: ControlRecords,
+  topics: ReadonlyArray<string>
+): ReadonlyArray<Finding> =>
+  [...Map.groupBy(topics, (topic) => findTwoWay(records, topic)?.obstacle ?? null)].flatMap(([obstacle, names]) => {
+    if (obstacle === null) return []
+    const message = `group offsets were not synced in ${
+      listTopics(names)
+    }, so a group may skip records on "${flow.target}": ${obstacle}`
+    const remedies = [{
+      text: `Before a group of "${flow.source}" starts, reset it to a time before the last record that it has read`
+    }]
+    return [makeFinding("groups-not-synced", aboutFlow(flow.name), message, { remedies })]
+  })
 
 export const reportUnsyncedGroup = (
   { file, flow }: Pick<TopicSnapshot, "file" | "flow">,
   address: ClusterAddress,
-  { id, isLocal, kind, reason }: UnsyncedGroup
+  { id, isLocal, isTwoWay, kind, reason }: UnsyncedGroup
 ): Finding => {
   const reset = { text: `Otherwise, before it starts, reset it to a time before its last commit on "${flow.source}"` }
   const ofLocal = kind === null ? [KEEP_SECOND_INSTANCE, reset] : adviseOnWithheld({ file, flow }, id)
@@ -92,5 +123,7 @@ export const reportUnsyncedGroup = (
     }
   )
   const message = `group ${id} was not synced, so it may skip records or read them again: ${reason}`
-  return makeFinding("group-not-movable", aboutGroup(id), message, { remedies: isLocal ? ofLocal : ofOtherType })
+  const byTime = [{ text: "Before it starts, reset it to a time before the last record that it has read" }]
+  const remedies = isTwoWay === true ? byTime : isLocal ? ofLocal : ofOtherType
+  return makeFinding("group-not-movable", aboutGroup(id), message, { remedies })
 }

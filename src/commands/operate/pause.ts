@@ -26,6 +26,7 @@ import { openSession, openTargetSession, type SendingSession, startSending } fro
 import { readMapping } from "../session/read/flowParts.ts"
 import { allowWrites, blockResumed } from "../session/send/standbyAccess.ts"
 import { undoAppendTime } from "../session/send/timestampType.ts"
+import { hasPartner } from "../../flow/state/homes.ts"
 import { readIdentities } from "../../flow/state/identities.ts"
 
 export interface PauseResult extends SendResult {
@@ -78,13 +79,16 @@ const describeEffects = (
   { path }: ResolvedConfig,
   { name, target }: ResolvedFlow,
   { command, passOver }: Command,
-  promoted: ReadonlyArray<string>,
+  { promoted, records }: { readonly promoted: ReadonlyArray<string>; readonly records: ControlRecords },
   { withOwnRecords }: ResumeCuts
 ): ReadonlyArray<Advice> => {
   const notes: Array<Advice> = []
   if (promoted.length > 0) {
+    const isTwoWay = promoted.every((topic) => hasPartner(records, topic))
     const message = command === "pause"
       ? `still promoted: ${listTopics(promoted)}`
+      : isTwoWay
+      ? `no longer promoted, and mirrored both ways again: ${listTopics(promoted)}. Their groups stay on "${target}"`
       : `no longer promoted, and mirrored again: ${listTopics(promoted)}. Stop the producers on "${target}"`
     notes.push({ message, remedies: [] })
   }
@@ -159,7 +163,10 @@ const planPause = Effect.fnUntraced(function*(
     }))
     const sent = yield* sender.send([...changes, ...cuts.after])
     if (command === "resume") yield* unblockResumed(session, isSelected)
-    const noteDetails = [...describeEffects(config, flow, { command, passOver }, promoted, cuts), ...findings]
+    const noteDetails = [
+      ...describeEffects(config, flow, { command, passOver }, { promoted, records: sender.records }, cuts),
+      ...findings
+    ]
     return {
       flow: flow.name,
       topics: own,

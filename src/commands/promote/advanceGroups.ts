@@ -52,7 +52,7 @@ const findUnadvanced = (snapshot: TopicSnapshot, moved: Offsets, advanced: Offse
     const before = earlier.get(identifyOffset(one))
     return before !== undefined && (one.targetCurrent ?? before.targetCommitted ?? 0) < (one.targetPosition ?? Infinity)
   }
-  const stale = advanced.filter((one) => isStuck(one) && mayNeedCommit(one))
+  const stale = advanced.filter((one) => isStuck(one) && one.hasHome !== true && mayNeedCommit(one))
   return [...Map.groupBy(stale, ({ group }) => group)].map(([group, offsets]) => {
     const why = `its offsets could not be advanced after the move (${offsets[0]?.reason})`
     // This finding replaces the snapshot's, so it names that one's partitions too.

@@ -39,18 +39,21 @@ interface ChecklistFacts {
   readonly mayUsePasswords: boolean
   /** The findings name every group that has aborted records ahead of it. */
   readonly isAbortedKnown: boolean
+  /** The groups read topics that are mirrored both ways. */
+  readonly isTwoWay: boolean
 }
 
 export const listChecklist = (
   flow: ResolvedFlow,
   promoted: PromotedFlow,
-  { dryRun, force, hasStreamsGroup, isAbortedKnown, mayUsePasswords }: ChecklistFacts
+  { dryRun, force, hasStreamsGroup, isAbortedKnown, isTwoWay, mayUsePasswords }: ChecklistFacts
 ): ReadonlyArray<string> => {
   const { groupMove, groups, renamed, source, target, topics } = promoted
-  const outputs =
-    `if the application writes to a mirrored topic, that topic must move with it (promote --topic), or its producer must stay on "${
-      groupMove?.isBack === true ? target : source
-    }"`
+  const outputs = `if the application writes to a ${
+    isTwoWay ? "topic that is mirrored only one way" : "mirrored topic"
+  }, that topic must move with it (promote --topic), or its producer must stay on "${
+    groupMove?.isBack === true ? target : source
+  }"`
   if (groupMove?.isBack === true) return [outputs]
   const { isTransactional, keepsOffsets } = offsetModeOf(flow)
   const hasStreams = hasStreamsGroup || topics.some((topic) => /-(changelog|repartition)$/.test(topic))

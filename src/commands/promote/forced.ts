@@ -4,7 +4,12 @@ import { CommandError, type CommandSender } from "../../flow/commands/sender.ts"
 import { OPEN_TRANSACTIONS, reportLastOpen } from "../../progress/lag/openTransactions.ts"
 import { listTopicsOf } from "../../checks/failover/groupInventory.ts"
 import { listScopeTopics, readUnequal } from "../../checks/failover/snapshot.ts"
-import { findLastKnownAhead, listUnsyncedGroups, reportUnsyncedGroup } from "../../checks/failover/unsyncedGroups.ts"
+import {
+  findLastKnownAhead,
+  findUnsyncedTopics,
+  listUnsyncedGroups,
+  reportUnsyncedGroup
+} from "../../checks/failover/unsyncedGroups.ts"
 import { toClusterAddress } from "../../flow/findings/adminCommand.ts"
 import { aboutFlow, makeFinding } from "../../flow/findings/finding.ts"
 import { observe } from "../../flow/findings/observed.ts"
@@ -89,6 +94,7 @@ export const readTarget: Stage<"processes" | "recalled", "syncedGroups"> = Effec
     const ahead = new Set(findLastKnownAhead(topics).map(({ subject }) => subject.name))
     const unreported = unsynced.filter(({ id, isLocal }) => !isLocal || !ahead.has(id))
     const findings = [...points.findings, ...unreported.map((group) => reportUnsyncedGroup(topics, address, group))]
+    findings.push(...findUnsyncedTopics(flow, records, [...names]))
     const ids = new Set(unsynced.map(({ id }) => id))
     const facts = {
       partitions,

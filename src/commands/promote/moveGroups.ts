@@ -71,9 +71,10 @@ export const moveGroups: Stage<"snapshot"> = Effect.fnUntraced(function*(promoti
 
 const makeMoveRecords = (
   { inventory, records }: TopicSnapshot,
-  { id, positions }: ListedGroup
+  { id, positions }: ListedGroup,
+  withHomes: ReadonlySet<string>
 ): ReadonlyArray<ControlRecord> => {
-  const byTopic = Map.groupBy(positions ?? [], ({ topic }) => topic)
+  const byTopic = Map.groupBy(positions?.filter(({ topic }) => !withHomes.has(topic)) ?? [], ({ topic }) => topic)
   return inventory.topics.filter(({ source }) => byTopic.has(source)).map(({ partitions, source }) => {
     const offsets = new Map(byTopic.get(source)?.map(({ offset, partition }) => [partition, offset]))
     return planGroupMove(
@@ -85,16 +86,20 @@ const makeMoveRecords = (
   })
 }
 
-/** Makes group sync leave the named groups alone. */
+/** Makes group sync leave the named groups alone. In two-way topics, moveHomes.ts does that. */
 export const storeMoves: Stage<"snapshot"> = Effect.fnUntraced(function*(promotion, before) {
   const { onStep, sender } = promotion
   const { snapshot } = before
   if (snapshot.scope.groups.size === 0) return {}
   onStep("storing the move")
-  const named = (yield* requireKnown(snapshot.groups)).groups.filter(({ id }) => snapshot.scope.groups.has(id))
+  const { groups, offsets } = yield* requireKnown(snapshot.groups)
+  const named = groups.filter(({ id }) => snapshot.scope.groups.has(id))
+  const withHomes = new Set(offsets.flatMap(({ hasHome, topic }) => hasHome === true ? [topic] : []))
   yield* sender.write(
     makeMoveFindingsRecords({ ...snapshot, records: sender.records }, collectFindings(promotion, before))
   )
-  const { warnings } = yield* sender.send(named.flatMap((group) => makeMoveRecords(snapshot, group)))
+  const moves = named.flatMap((group) => makeMoveRecords(snapshot, group, withHomes))
+  if (moves.length === 0 && withHomes.size > 0) return {}
+  const { warnings } = yield* sender.send(moves)
   return { findings: warnings.map((message) => makeFinding("not-fenced", aboutFlow(snapshot.flow.name), message)) }
 })

@@ -7,32 +7,23 @@ import type { ResolvedFlow } from "../../config/types.ts"
 import { type CommandWords, makeCommand } from "../../flow/findings/commandText.ts"
 import { CommandError, refuse } from "../../flow/commands/sender.ts"
 import { type FailoverScope, isInScope, WHOLE_FLOW } from "../../checks/failover/scope.ts"
-import {
-  applyScope,
-  listMovingOffsets,
-  listScopeTopics,
-  readTopicSnapshot,
-  type TopicSnapshot
-} from "../../checks/failover/snapshot.ts"
+import { applyScope, listScopeTopics, readTopicSnapshot, type TopicSnapshot } from "../../checks/failover/snapshot.ts"
 import { makeFileFilter } from "../../topics/naming.ts"
 import { beginRun, type WatchedRun } from "../commandRun.ts"
 import type { OnProgress } from "../progress.ts"
 import { selectFlows, unknownTopicError } from "../selection.ts"
 import type { CommandMemory, Promotion } from "./promotion.ts"
-import type { GroupMove, PromoteRequest } from "./report.ts"
+import type { PromoteRequest } from "./report.ts"
 import type { Finding } from "../../flow/findings/finding.ts"
 import { makeAdvisedError } from "../../flow/findings/remedy.ts"
 import { type FlowSession, openConfirmedSession, openTargetSession, startSending } from "../session/flowSession.ts"
 import { adviseOnSourceBlocks } from "../session/lostTarget.ts"
-import { selectMatching } from "../../config/pattern.ts"
-import { listTopicsOf } from "../../checks/failover/groupInventory.ts"
+import { filterByPattern, namesGroups, resolveGroups } from "./namedGroups.ts"
 import { UnjoinedGroups } from "./unjoinedGroups.ts"
 import { omitHeartbeats, toNames } from "../../checks/failover/topicInventory.ts"
 import { reportUnlisted } from "../../checks/failover/unlistedTopics.ts"
 import { readMirroredTopics } from "../session/read/mirroredTopics.ts"
-import { readGroups } from "../session/read/flowParts.ts"
 import { findEarlierPauses } from "../../flow/state/upgrade.ts"
-import { hasMoveEnded, readMovedGroups } from "../../flow/state/flowCommands.ts"
 import { listStoredTopics } from "../../flow/state/identities.ts"
 import { readHistory } from "../../flow/state/topicHistory.ts"
 
@@ -50,11 +41,6 @@ const findPromoted = Effect.fnUntraced(function*(session: FlowSession, snapshot:
   return promoted
 })
 
-const namesGroups = ({ groupPattern, groups }: PromoteRequest): boolean => (groups ?? groupPattern) !== undefined
-
-const filterByPattern = (pattern: string | undefined, names: ReadonlyArray<string>): ReadonlyArray<string> =>
-  pattern === undefined ? [] : selectMatching([pattern], names)
-
 /** Null: the whole flow. */
 const resolveTopics = (request: PromoteRequest, { flow, inventory }: TopicSnapshot): ReadonlySet<string> | null => {
   const { to, topicPattern, topics } = request
@@ -65,35 +51,6 @@ const resolveTopics = (request: PromoteRequest, { flow, inventory }: TopicSnapsh
     ...filterByPattern(topicPattern, omitHeartbeats(inventory, toNames(inventory.topics)))
   ])
 }
-
-const resolveGroups = Effect.fnUntraced(
-  function*(session: FlowSession, request: PromoteRequest, snapshot: TopicSnapshot) {
-    if (!namesGroups(request) || snapshot.inventory.topics.length === 0) return null
-    const { groupPattern, groups: names = [], to = snapshot.flow.target } = request
-    const { groupTopics } = listMovingOffsets(snapshot)
-    const reading = (yield* readGroups(session, "source"))
-      .filter((group) => group.exclusion === null && !listTopicsOf(group).isDisjointFrom(groupTopics))
-    const moved = readMovedGroups(snapshot.records)
-    const known = [...new Set([...reading.map(({ id }) => id), ...moved.keys()])]
-    const named = [...new Set([...known.filter((id) => names.includes(id)), ...filterByPattern(groupPattern, known)])]
-      .sort()
-    if (named.length === 0) return null
-    const isBack = to !== snapshot.flow.target
-    const needsAnotherMove = (id: string): boolean =>
-      reading.some((group) =>
-        group.id === id &&
-        [...listTopicsOf(group).intersection(groupTopics)].some((topic) => hasMoveEnded(snapshot.records, id, topic))
-      )
-    const isThere = (id: string): boolean => isBack ? !moved.has(id) : moved.has(id) && !needsAnotherMove(id)
-    const move: GroupMove = {
-      isBack,
-      groups: named.filter((id) => !isThere(id)),
-      earlier: named.filter(isThere)
-    }
-    const moving = reading.filter(({ id }) => !isBack && move.groups.includes(id))
-    return { move, readTopics: new Set(moving.flatMap((group) => [...listTopicsOf(group)])) }
-  }
-)
 
 const resolveScope = Effect.fnUntraced(function*(session: FlowSession, request: PromoteRequest) {
   const whole = yield* readTopicSnapshot(session.reader, WHOLE_FLOW)

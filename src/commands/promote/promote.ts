@@ -40,6 +40,7 @@ import {
 import { advanceGroups } from "./advanceGroups.ts"
 import { storeForcedHandOvers, storeHandOvers } from "./handOverGroups.ts"
 import { awaitMirror, moveGroups, storeMoves } from "./moveGroups.ts"
+import { forceHomes, moveHomes } from "./moveHomes.ts"
 import { openPromotions, type PromoteCommand } from "./open.ts"
 import { promoteTopics, promoteUnchecked } from "./promoteTopics.ts"
 import type { Promotion, PromotionOutcome, PromotionPhase } from "./promotion.ts"
@@ -123,7 +124,7 @@ const PLANNED = CHECKS
   .nextPhase()
   .run({ moveGroups, returnGroups, recheckClients })
   .nextPhase()
-  .run({ storeHandOvers, storeMoves, forgetMoves, promoteTopics })
+  .run({ storeHandOvers, storeMoves, moveHomes, forgetMoves, promoteTopics })
   .run({ setTimestampType, unblockTarget, releaseSubjects, advanceGroups, findStranded, findAborted })
   .run({ setShortRetentions })
 
@@ -150,7 +151,7 @@ const finishForced = (plan: StagePlan<"processes" | "recalled">) =>
     .learn({ moveToOriginals })
     .learn({ takeSnapshot })
     .learn({ readTarget })
-    .run({ storeForcedHandOvers, recallTransactions, findDuplicates, recallLibraries, findAborted })
+    .run({ storeForcedHandOvers, forceHomes, recallTransactions, findDuplicates, recallLibraries, findAborted })
 
 /** No finding stops a forced promotion, so it acts first, and then reads what there is to report. */
 const FORCED = finishForced(

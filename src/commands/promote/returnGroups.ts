@@ -16,7 +16,7 @@ import type { OffsetRow } from "../offsets.ts"
 import type { Promotion, Stage } from "./promotion.ts"
 import { makeAdvisedError } from "../../flow/findings/remedy.ts"
 import { openOffsets } from "../session/offsets/openOffsets.ts"
-import { readGroups } from "../session/read/flowParts.ts"
+import { readGroups, readSessionPairs } from "../session/read/flowParts.ts"
 import { warnOfRefusals } from "./wait.ts"
 import { planForgottenMoves } from "./earlierFindings.ts"
 import { planAcceptance } from "../../flow/state/groups.ts"
@@ -85,13 +85,17 @@ const translateBack = Effect.fnUntraced(function*(promotion: Promotion, commit: 
   const offsets = yield* openOffsets(session, false)
   const onSource = yield* readGroups(session, "source")
   const moved = readMovedGroups(atStart.records)
+  const pairs = yield* readSessionPairs(session, atStart)
   const onTarget = yield* listOnTarget(promotion, listReturning(promotion))
   const findings = yield* Effect.forEach(onTarget, ({ id }) => {
     const atMove = moved.get(id) ?? new Map()
     const rewind = !onSource.some((group) =>
       group.id === id && listLateCommits(group, atMove, new Set(atMove.keys())).length > 0
     )
-    return Effect.map(offsets.translateBack(id, { commit, rewind }), (rows) => assessReturn(flow.source, id, rows))
+    // In a two-way topic, the other flow moves the group.
+    const isOneWay = ({ sourceTopic }: OffsetRow): boolean => pairs.get(sourceTopic)?.hasHomes !== true
+    const translate = offsets.translateBack(id, { commit, rewind })
+    return Effect.map(translate, (rows) => assessReturn(flow.source, id, rows.filter(isOneWay)))
   })
   const absent = new Set(listReturning(promotion)).difference(new Set(onTarget.map(({ id }) => id)))
   return [...findings.flat(), ...[...absent].map((id) => reportAbsent(promotion, id))]

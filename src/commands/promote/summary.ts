@@ -4,6 +4,7 @@ import { listTargetNames } from "../../mirror/transforms/routed.ts"
 import { isHeartbeatTopic } from "../../flow/heartbeatTopics.ts"
 import { toFailures } from "../session/errors.ts"
 import { readCommands, readMovedGroups } from "../../flow/state/flowCommands.ts"
+import { findStoredHome } from "../../flow/state/homes.ts"
 import { toClusterAddress } from "../../flow/findings/adminCommand.ts"
 import { assessAbortedAhead } from "../../checks/failover/abortedAhead.ts"
 import { listFindings } from "../../checks/failover/assess.ts"
@@ -158,7 +159,13 @@ const summarizeMoves = ({ atStart, groupMove, sender }: Promotion) => {
   const pending = new Set(toNames(atStart.pending))
   const movedBefore = readMovedGroups(atStart.records)
   // A group whose move has ended in one topic is still moved in the others.
-  const isMovedNow = (id: string): boolean => (movedNow.get(id)?.size ?? 0) > (movedBefore.get(id)?.size ?? 0)
+  const hasNewHome = (id: string, topic: string): boolean => {
+    const [before, now] = [atStart.records, sender.records].map((records) => findStoredHome(records, id, topic))
+    return now?.at === "target" && now.turn !== before?.turn
+  }
+  const isMovedNow = (id: string): boolean =>
+    (movedNow.get(id)?.size ?? 0) > (movedBefore.get(id)?.size ?? 0) ||
+    [...atStart.scope.readTopics ?? []].some((topic) => hasNewHome(id, topic))
   const earlier = [...movedBefore].filter(([, topics]) => !pending.isDisjointFrom(topics))
   return {
     alreadyMoved: earlier.map(([id]) => id).sort(),
@@ -208,6 +215,8 @@ export const summarizePromotion = (promotion: Promotion, outcome: PromotionOutco
         ...request,
         hasStreamsGroup,
         isAbortedKnown,
+        isTwoWay: outcome.snapshot?.groups.isKnown === true &&
+          outcome.snapshot.groups.value.offsets.some(({ hasHome }) => hasHome),
         mayUsePasswords: mayUsePasswords(promotion, outcome)
       })
     ]

@@ -17,6 +17,7 @@ import {
 } from "./commandRecords.ts"
 import { type LifecycleState, nextState, permits, type StateCommand, type TopicAction } from "./topicStates.ts"
 import { type BothDirections, getTurn, listClosedTopics } from "./directions.ts"
+import { findStoredHome, type StoredHome } from "./homes.ts"
 import { SourceTopicRecord } from "./topicRecords.ts"
 
 export interface FlowCommands {
@@ -33,6 +34,8 @@ export interface FlowCommands {
   readonly replays: string
   /** Whether the group consumes the topic on the target, so that group sync leaves those offsets alone. */
   readonly hasMoved: (group: string, topic: string) => boolean
+  /** In a two-way topic: the group's home, as far as this flow has stored it. */
+  readonly findHome: (group: string, topic: string) => StoredHome | undefined
   /** The number of skipped records in all partitions. */
   readonly skipCount: number
   readonly skippedIn: (at: SourcePartition) => RangeSet
@@ -84,6 +87,7 @@ export const readCommands = (records: ControlRecords): FlowCommands => {
   return {
     ...readSkips(records),
     hasMoved: (group, topic) => moved.get(group)?.has(topic) === true,
+    findHome: (group, topic) => findStoredHome(records, group, topic),
     defaultState,
     turns: [...DirectionRecord.list(records), ...SelectionRecord.list(records)]
       .map(([, { isOpen, turn }]) => `${turn} ${isOpen}`).join(),

@@ -12,6 +12,7 @@ import {
 } from "../control/recordKind.ts"
 import { partitionNameOf, type TopicPartition } from "../../kafka/wire/partitionName.ts"
 import { readCommands } from "./flowCommands.ts"
+import { GroupHomeRecord } from "./homes.ts"
 
 /** Both offsets of a partition in which a group is about to get its first commit. */
 export const ANNOUNCED = -1
@@ -273,7 +274,8 @@ const GROUP_KINDS = [
   AcceptedOffsetsRecord,
   WithheldOffsetsRecord,
   HandOverRecord,
-  SeenHandOversRecord
+  SeenHandOversRecord,
+  GroupHomeRecord
 ]
 
 export const listStoredGroups = (records: ControlRecords): ReadonlySet<string> =>

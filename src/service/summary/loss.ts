@@ -74,7 +74,13 @@ const describeGroups = (facts: SummaryFacts): ReadonlyArray<string> => {
   }
   const syncedAt = flow.failover?.groupsSyncedAt ?? null
   const [groups, topics] = [findHidden(facts, "group"), findHidden(facts, "topic")]
+  const unsynced = flow.groups
+    .filter(({ group, partitions }) => "unmapped" in partitions && groups?.names.includes(group) !== true)
+    .map(({ group }) => group)
   const hidden = [
+    ...unsynced.length === 0
+      ? []
+      : [`Not synced, so they may skip or reread any number of records: ${listFirst(unsynced)}.`],
     ...groups === null ? [] : [`The offsets of ${listFirst(groups.names)} have not been synced since ${groups.since}.`],
     ...topics === null ? [] : [`Offsets in ${listTopics(topics.names)} have not been synced since ${topics.since}.`]
   ]

@@ -70,7 +70,11 @@ const toCauseStatus = ({ end: _end, evidence, ...cause }: Cause, n: number): Cau
 })
 
 const adviseAfterFailover = (facts: SummaryFacts): ReadonlyArray<Remedy> => {
-  const { flow: { source, target }, isIrreversible, makeCommand } = facts
+  const { flow: { failover, source, target }, isIrreversible, makeCommand } = facts
+  const topics = failover?.topics ?? []
+  if (topics.length > 0 && topics.every(({ isTwoWay }) => isTwoWay)) {
+    return [{ text: "To mirror both ways again", command: makeCommand("resume") }]
+  }
   const plan = { text: "To see what is left to do", command: makeCommand("plan") }
   if (!lacksStandby(facts)) return [plan]
   const purpose = `To make "${source}" the standby of "${target}"`

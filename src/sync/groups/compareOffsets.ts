@@ -44,8 +44,8 @@ const UNCHECKED_LOG = {
     "the source's log is not known to be intact, so the group's offset on the target stays where it is until the running flow has checked the log"
 } as const
 
-const describeAhead = ({ records, writer }: GroupAhead): string => {
-  const why = writer === "onceover" ? "the group was reset on the source, so " : ""
+const describeAhead = ({ records, writer }: GroupAhead, { hasHome }: GroupOffset): string => {
+  const why = writer === "onceover" && hasHome !== true ? "the group was reset on the source, so " : ""
   return `${why}its offset on the target would skip ${pluralize(records, "record")}`
 }
 
@@ -185,7 +185,7 @@ export const compareOffset = Effect.fnUntraced(function*(
   const current = onTarget && { offset: onTarget.offset, metadata: onTarget.metadata }
   const { commit, state } = planCommit(policy, { ...row, translated, current, ahead })
 
-  const reason = ahead === null ? point.reason : describeAhead(ahead)
+  const reason = ahead === null ? point.reason : describeAhead(ahead, row)
   const rereads = policy === "background" && !row.firstOffset
     ? yield* boundRereads(context, request, Math.max(translated.offset, targetOffset), point.exact)
     : 0

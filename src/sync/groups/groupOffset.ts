@@ -31,9 +31,9 @@ export interface GroupAhead {
 
 /**
  * Why an offset is not committed until an operator acts: the target's group of that id has another type or a life of its own
- * (localGroups.ts), the mirror lacks an ACL, or others write the target topic too.
+ * (localGroups.ts), the mirror lacks an ACL, others write the target topic too, or the group's home is the target (homes.ts).
  */
-export type CommitObstacle = "type" | "local" | "acl" | "other-writer"
+export type CommitObstacle = "type" | "local" | "acl" | "other-writer" | "away"
 
 export interface GroupOffset {
   readonly group: string
@@ -67,6 +67,8 @@ export interface GroupOffset {
   readonly state: SyncState
   readonly reason: string | null
   readonly obstacle?: CommitObstacle
+  /** The topic is two-way, and the group's home decides which flow syncs it (homes.ts). */
+  readonly hasHome?: true
   /** A local group has members on the target. */
   readonly isRunning?: boolean
   /** The offset is where a share group would start a partition that it has not consumed yet. */

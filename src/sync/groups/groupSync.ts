@@ -10,6 +10,7 @@
  * 3. A reset on the source is synced. Only a command rewinds any other offset that would skip records, which is "ahead" until then.
  * 4. An offset that cannot be committed is reported per partition, with the reason.
  * 5. A group that has a life of its own on the target is moved only if an operator asks for that (localGroups.ts).
+ * 6. In a two-way topic, a group is synced only away from its home (homes.ts).
  *
  * A share group that gets an offset in one partition of a topic gets one in all of them. Otherwise it would start the
  * partitions that it has not consumed yet at their first record (sharePositions.ts). In an unconsumed partition, the offset
@@ -39,6 +40,8 @@ import type { MirroredTopic } from "../../topics/selectTopics.ts"
 import { makePermission } from "../../topics/permission.ts"
 import { compareOffset, type PassContext } from "./compareOffsets.ts"
 import { addEmptyPartitions } from "./emptyPartitions.ts"
+import type { ControlRecord } from "../../flow/control/recordKind.ts"
+import { chooseTreatment, type ListedOnBoth, maySync, planDepartures, planTwoWayTopics } from "./homes.ts"
 import type { TargetGroup } from "./laterOffsets.ts"
 import { type ComparedGroup, makeLocalGroupCheck, markLocal, type ReadHandOvers } from "./localGroups.ts"
 import { type PlannedOffset, translateGroup } from "./translateGroup.ts"
@@ -250,11 +253,17 @@ const commitWatched = Effect.fnUntraced(function*(
 type CommitFilter = (group: string, request: ResumeRequest) => boolean
 
 /** `commands` is null if they do not limit the commits. */
-const makeCommitFilter = ({ records, target }: TranslationSnapshot, commands: FlowCommands | null): CommitFilter => {
+const makeCommitFilter = (snapshot: TranslationSnapshot, commands: FlowCommands | null): CommitFilter => {
   if (commands === null) return () => true
-  const may = makePermission(records, commands)
+  const may = makePermission(snapshot.records, commands)
+  const results = new Map<string, boolean>()
   return (group, { target: { topic: name }, topic }) =>
-    !commands.hasMoved(group, topic.source) && may("groups", { ...topic, target: name }, target.topics.get(name)?.id)
+    results.getOrInsertComputed(
+      `${topic.source} ${name} ${group}`,
+      () =>
+        !commands.hasMoved(group, topic.source) && maySync(snapshot, commands, group, topic.source) &&
+        may("groups", { ...topic, target: name }, snapshot.target.topics.get(name)?.id)
+    )
 }
 
 /** Commits a group's planned offsets, where that is allowed. */
@@ -377,26 +386,56 @@ interface GroupsToTranslate {
   readonly onTarget: GroupListing
 }
 
-/** `mistyped` has the final rows of the groups whose id belongs to a group of another type on the target. */
+/** Divides a group's offsets by what the pass does with them. `changes` store that the group has left in some topics. */
+const divideByHome = (
+  options: GroupSyncOptions,
+  { snapshot }: PassContext,
+  group: ListedOnBoth,
+  positions: Positions
+) => {
+  if (snapshot.pairs.size === 0) return { toSync: positions, toReport: new Map(), changes: [] }
+  const topics = [...new Set(positions.values().map(({ topic }) => topic))]
+  const pass = { isBackground: options.policy === "background", isNamed: options.includesMoved }
+  const treatments = new Map(topics.map((topic) => [topic, chooseTreatment(snapshot, group, topic, pass)]))
+  const select = (wanted: string) =>
+    new Map(positions.entries().filter(([, at]) => treatments.get(at.topic) === wanted))
+  const left = topics.filter((topic) => treatments.get(topic) !== "sync")
+  const changes = left.flatMap((topic) => planDepartures(snapshot, group.onSource.id, topic))
+  return { toSync: select("sync"), toReport: select("report"), changes }
+}
+
+/**
+ * `rejected` has the final rows of the groups whose id belongs to a group of another type on the target, and of those whose home is
+ * the target.
+ */
 const translateGroups = Effect.fnUntraced(
   function*(options: GroupSyncOptions, context: PassContext, { changed, groups, onTarget }: GroupsToTranslate) {
-    const mistyped: Array<GroupOffset> = []
+    const rejected: Array<GroupOffset> = []
+    const departures: Array<ControlRecord> = []
+    const away = { state: "active", obstacle: "away", reason: `the group belongs to "${options.target.name}"` } as const
     const pending: Array<PendingGroup> = []
     for (const group of groups) {
-      const positions = changed.get(group.id)
-      if (positions === undefined) continue
+      const all = changed.get(group.id)
+      if (all === undefined) continue
       // There may be thousands of groups, and the lanes share this event loop.
       yield* yieldAfterSlice
       const targetId = options.as ?? group.id
+      const isGoneFromTarget = !onTarget.groups.has(group.id) && onTarget.unreachable.size === 0
+      const { changes, toReport, toSync: positions } = divideByHome(options, context, {
+        onSource: group,
+        isGoneFromTarget
+      }, all)
+      departures.push(...changes)
+      rejected.push(...markPending(translateGroup(context, group, toReport), away))
       const offsets = translateGroup(context, group, positions)
       const listed = onTarget.groups.get(targetId)
       const [listingError] = listed === undefined ? onTarget.unreachable.values() : []
       const one = { group, targetId, listed, listingError, positions, offsets }
       if (listed !== undefined && listed.kind !== group.kind) {
-        mistyped.push(...markPending(offsets, toTypeFailure(options.target, listed.kind)))
+        rejected.push(...markPending(offsets, toTypeFailure(options.target, listed.kind)))
       } else if (offsets.length > 0) pending.push(one)
     }
-    return { mistyped, pending }
+    return { departures, rejected, pending }
   }
 )
 
@@ -433,14 +472,17 @@ export const syncGroups = Effect.fnUntraced(function*(
   const context = yield* readContext(options, listing, changed)
   const { snapshot } = context
   if (options.commit === true && options.as === undefined) yield* options.synced.commits.beginPass()
+  if (options.commit === true) yield* options.synced.write(planTwoWayTopics(snapshot, options.topics()))
   if (listing.groups.length === 0) return { rows: [], snapshot }
   const onTarget = yield* listGroupsForSync(options.target, options.policy === "background")
-  const { mistyped, pending } = yield* translateGroups(options, context, { groups: listing.groups, changed, onTarget })
+  const groups = { groups: listing.groups, changed, onTarget }
+  const { departures, pending, rejected } = yield* translateGroups(options, context, groups)
+  if (options.commit === true) yield* options.synced.write(departures)
   const commitOffsets = yield* openCommits(options.target, options.commit)
   const rows = [
     ...failed,
     ...kept,
-    ...mistyped,
+    ...rejected,
     ...yield* syncPending({ ...options, commitOffsets }, context, listing, pending)
   ]
   if (options.commit === true) yield* storeEvidence(options, { rows, snapshot }, onTarget)

@@ -68,13 +68,16 @@ export const findAhead = Effect.fnUntraced(function*(
   const sourceOffset = yield* findLatestPosition(row.group, source)
   const wasReset = syncedFrom !== null && sourceOffset < syncedFrom
   // The offset was right for this position before the translation became approximate.
-  if (syncedFrom !== null && !wasReset && !row.exact) return null
-  const covering = sourceOffset > source.offset ? yield* latestSnapshot : snapshot
+  if (syncedFrom !== null && !wasReset && !row.exact && row.hasHome !== true) return null
+  // Another process may have synced it with a later frontier.
+  const covering = sourceOffset > source.offset || row.hasHome === true ? yield* latestSnapshot : snapshot
   // The group could not read on the source either what that has deleted.
   const unread = { ...request, position: Math.max(sourceOffset, findSourceStart(covering, request) ?? 0) }
   const records = yield* translator.countSkipped(covering, unread, targetOffset)
   if (records === 0) return null
   const hasRunThere = targetGroup.hasMembers || targetGroup.hasHadMembers
+  // Away from its home, a group's offset is the flow's. It is from an earlier stay, or from before the topic was known to be two-way.
+  if (row.hasHome === true) return { records, writer: targetGroup.hasMembers ? "unknown" : "onceover", hasRunThere }
   // A group that the flow has synced was reset on the source, or moved on the target, since.
   const hasEvidence = row.exact || hasRunThere || synced.has(targetGroup.id, targetCommit) ||
     hasUnreadBefore(covering, unread, targetOffset)

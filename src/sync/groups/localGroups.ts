@@ -27,6 +27,8 @@ import type { SyncedOffsets } from "./syncedOffsets.ts"
 import type { PlannedOffset } from "./translateGroup.ts"
 import { readEarlierMirror } from "../../flow/state/earlierMirror.ts"
 import { planAcceptance, planLocalVerdict, planSeenHandOvers, readStoredGroups } from "../../flow/state/groups.ts"
+import { planFoundHome } from "../../flow/state/homes.ts"
+import { findHome, findSyncTurn } from "./homes.ts"
 import { readHistory } from "../../flow/state/topicHistory.ts"
 
 export interface ComparedGroup extends PendingGroup {
@@ -93,6 +95,20 @@ const passesOnlyDeleted = (snapshot: TranslationSnapshot, request: ResumeRequest
   return start > 0 && at.offset <= (findRuns(snapshot, request)?.from(start)?.offset ?? Infinity)
 }
 
+/**
+ * Whether the partner has promoted the group before the topic became two-way, and the group has not stayed on the target. That is a
+ * failback without `reverse`, in which the group's offsets on the target are from before the failover.
+ */
+const wasHandedHere = ({ pairs, records }: TranslationSnapshot, one: ComparedGroup, topic: string): boolean => {
+  const { group: { id }, positions } = one
+  const pair = pairs.get(topic)
+  if (pair === undefined) return false
+  const { findHandOver, findLocalVerdict } = readStoredGroups(pair.records)
+  if (findHandOver(id)?.isLocal !== false) return false
+  const hasRunHere = findLocalVerdict(id) !== undefined || positions.values().some((at) => at.leaderEpoch !== undefined)
+  return pair.isPromoted || (hasRunHere && readStoredGroups(records).findHandOver(id) === undefined)
+}
+
 interface Judgement {
   readonly isLocal: boolean
   /** The records that store it. */
@@ -110,9 +126,12 @@ const makeJudge = ({ isCommitting, listHandOvers, snapshot, synced }: LocalGroup
   const isEvidence = ({ group, listed }: ComparedGroup, request: ResumeRequest, at: GroupPosition): boolean => {
     const { source } = request.topic
     if (at.offset === NOT_STARTED || isSynced(group.id, at)) return false
-    if (!may("groups", source) || hasMoved(group.id, source) || snapshot.isTwoWay(source) !== false) return false
-    if (isAccepted(group.id, at)) return false
-    if (findProgress(snapshot, at) <= findFirstCopy(snapshot, request, lastCuts.get(at.topic))) return false
+    if (!may("groups", source) || hasMoved(group.id, source) || isAccepted(group.id, at)) return false
+    // In a two-way topic, an application has the target's own records to read wherever the copies begin.
+    if (snapshot.pairs.get(source)?.hasHomes !== true) {
+      if (snapshot.isTwoWay(source) !== false) return false
+      if (findProgress(snapshot, at) <= findFirstCopy(snapshot, request, lastCuts.get(at.topic))) return false
+    }
     if (isByConsumer(snapshot, at)) return true
     const isExplained = isAmongEarlierCopies(snapshot, at) || passesOnlyDeleted(snapshot, request, at)
     if (isExplained && listed?.empty !== false) return false
@@ -153,7 +172,31 @@ const makeJudge = ({ isCommitting, listHandOvers, snapshot, synced }: LocalGroup
     return { isLocal: false, changes: findLocalVerdict(id) === undefined ? [] : [planLocalVerdict(id, null)] }
   }
 
-  return (one: ComparedGroup): Judgement => applyHandOvers(one) ?? applyEvidence(one)
+  /** Whether the offset is known to be the flow's to change. A group gets no home on the strength of a doubt. */
+  const isOwn = (group: string, at: GroupPosition): boolean =>
+    isSynced(group, at) || isAccepted(group, at) || (!isByConsumer(snapshot, at) &&
+      synced.commits.findOrigin(group, at, { isCommitting, mayHaveCommitted: true }) === "onceover")
+
+  /** In its two-way topics, the group has come to the source, or has no home yet. Null if neither applies. */
+  const applyHomes = (one: ComparedGroup): Judgement | null => {
+    const { group: { id }, targetPositions } = one
+    const positions = [...targetPositions.values()].filter(({ offset }) => offset !== NOT_STARTED)
+    const arrivals: Array<ControlRecord> = []
+    for (const topic of new Set(one.offsets.flatMap(({ row }) => row.hasHome === true ? [row.topic] : []))) {
+      const home = findHome(snapshot, id, topic)
+      if (home === null || (home.at === "source" && !home.isNews)) continue
+      const own = positions.filter((at) => at.topic === topic).find((at) => {
+        if (home.at === "tied") return !isAccepted(id, at)
+        return home.at === "unknown" && !isOwn(id, at) && !wasHandedHere(snapshot, one, topic)
+      })
+      if (own !== undefined) return { isLocal: true, changes: isKnown(one) ? [] : [planLocalVerdict(id, own)] }
+      if (home.at !== "source" && one.listed?.empty === false) continue
+      arrivals.push(planFoundHome(id, topic, { turn: findSyncTurn(home), at: "source" }))
+    }
+    return arrivals.length === 0 ? null : { isLocal: false, changes: [...planAcceptance(id, positions), ...arrivals] }
+  }
+
+  return (one: ComparedGroup): Judgement => applyHomes(one) ?? applyHandOvers(one) ?? applyEvidence(one)
 }
 
 /** Returns a function that gives the ids of the local groups among some groups of the pass. */

@@ -85,11 +85,15 @@ const renewSynced = Effect.fnUntraced(function*(
     if (!("_tag" in positions)) found.push({ id, positions: [...positions.values()] })
     else if (!isDenied(positions)) problems.push(describeFailure(target, id, positions.message))
   }
-  const selectRenewable = ({ hasMoved, may }: FlowCommands, { id, positions }: GroupRenewal): GroupRenewal => ({
+  const selectRenewable = (
+    { findHome, hasMoved, may }: FlowCommands,
+    { id, positions }: GroupRenewal
+  ): GroupRenewal => ({
     id,
     positions: positions.filter(({ topic }) => {
       const source = sourceTopics.get(topic)
-      return source !== undefined && may("groups", source) && !hasMoved(id, source)
+      return source !== undefined && may("groups", source) && !hasMoved(id, source) &&
+        findHome(id, source)?.at !== "target"
     })
   })
   const failures = yield* forEachBatch(

@@ -45,14 +45,15 @@ const byPartition = (a: GroupPosition, b: GroupPosition): number =>
 
 /** The fields of a row that follow from the target offset at which the group would resume. */
 export const describePoint = (
-  { hasEqualOffsets }: Pick<TranslationContext, "hasEqualOffsets">,
+  { hasEqualOffsets, snapshot }: Pick<TranslationContext, "hasEqualOffsets" | "snapshot">,
   source: GroupPosition,
   point: ResumePoint
 ) => ({
   targetPosition: point.offset,
   exact: point.exact,
   reason: point.reason,
-  isHeld: point.bound === "foreign-record",
+  // A partner that has promoted the topic copies those records once it is resumed.
+  isHeld: point.bound === "foreign-record" && snapshot.pairs.get(source.topic)?.isPromoted !== true,
   state: point.offset === null ? "unmapped" as const : "behind" as const,
   ...point.hasOtherWriter && { obstacle: "other-writer" as const },
   ...translateMetadata(source.metadata, hasEqualOffsets && point.offset === source.offset)
@@ -73,6 +74,7 @@ export const translateGroup = (
     const position = offset === NOT_STARTED
       ? context.findStartOffset(group, partitionNameOf(source))
       : context.findPosition(source)
+    const home = context.snapshot.pairs.get(source.topic)?.hasHomes === true && { hasHome: true as const }
     return listTargets(context.snapshot, { topic, partition }).flatMap((target) => {
       const request = { topic, partition, target, position: position.isKnown ? position.value : 0 }
       const result = position.isKnown
@@ -82,7 +84,7 @@ export const translateGroup = (
         }
         : { state: firstOffset ? "unbegun" as const : "unmapped" as const, reason: position.reason }
       const missing = !context.snapshot.target.ends.has(partitionNameOf(target)) && { isTargetMissing: true }
-      const row = { ...toBlankOffset(group, source, target), firstOffset, ...result, ...missing }
+      const row = { ...toBlankOffset(group, source, target), firstOffset, ...result, ...missing, ...home }
       // Any other offset would pass records of the target, and the group has committed nothing that shows it has read them.
       return source.isAssumed === true && row.targetPosition !== 0 ? [] : [{ row, request, source, commit: null }]
     })

@@ -45,9 +45,14 @@ export class UnchangedOffsets {
     this.#rows = rows
   }
 
+  /** Makes the next pass translate every offset. */
+  forget(): void {
+    this.#rows = []
+  }
+
   /** The rows of the last pass that still hold, as far as the source shows. */
   #listCandidates(topics: ReadonlyArray<MirroredTopic>, offsets: SourceOffsets, atMs: number) {
-    const { hasMoved, replays, turns } = this.#commands()
+    const { findHome, hasMoved, replays, turns } = this.#commands()
     const basis = [replays, turns, ...topics.map(({ sourceId, target }) => `${sourceId} ${target}`).sort()].join()
     if (basis !== this.#fullPass.basis || atMs - this.#fullPass.atMs >= FULL_PASS_MS) {
       this.#fullPass = { atMs, basis }
@@ -58,7 +63,8 @@ export class UnchangedOffsets {
     for (const { targetTopic, topic } of this.#rows) if (targets.get(topic) !== targetTopic) targets.delete(topic)
     return this.#rows.filter((row) =>
       isAtRest(row) && isAt(offsets.get(row.group)?.get(partitionNameOf(row)), row.position, row) &&
-      targets.has(row.topic) && !hasMoved(row.group, row.topic)
+      targets.has(row.topic) && !hasMoved(row.group, row.topic) &&
+      (row.hasHome !== true || findHome(row.group, row.topic)?.at === "source")
     )
   }
 

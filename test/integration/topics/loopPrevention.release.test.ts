@@ -1,7 +1,7 @@
 /**
  * Clusters that mirror to each other, at the same time in pairs with names kept, with prefixes and with names that are
- * mapped to each other, and in a ring of three: every record once on each of them, and then nothing moves. Groups of
- * topics that are mirrored both ways are left alone.
+ * mapped to each other, and in a ring of three: every record once on each of them, and then nothing moves. A group is
+ * synced in a pair that keeps the name, and left alone in the ring.
  */
 import { afterAll, assert, beforeAll, describe, it } from "vitest"
 import { createTopics, deleteTopics, endOffsets, listTopics } from "../../kit/admin.ts"
@@ -44,7 +44,7 @@ describe("active/active", () => {
     }
     await load(east, makeRecords({ topic: local, count: 20, prefix: "local" }))
     const app = unique("app")
-    await commitOffsets(east, app, [{ topic: kept, partition: 0, offset: 5 }])
+    await commitOffsets(east, app, [kept, ring].map((topic) => ({ topic, partition: 0, offset: 5 })))
     const flow = (from: string, to: string, more: Readonly<Record<string, unknown>>) => ({
       source: from,
       target: to,
@@ -119,7 +119,10 @@ describe("active/active", () => {
           ),
         { timeoutMs: 30_000, what: "the group to be left alone with the reason" }
       )
-      assert.strictEqual((await committedOffsets(west, app, [{ topic: kept, partition: 0 }])).size, 0)
+      assert.strictEqual((await committedOffsets(west, app, [{ topic: ring, partition: 0 }])).size, 0)
+      await until(async () => (await committedOffsets(west, app, [{ topic: kept, partition: 0 }])).size === 1, {
+        what: "the group to be synced in the pair"
+      })
       const ends = async () => {
         const all: Array<number> = []
         for (const [cluster, topic] of places) all.push(sum(await endOffsets(cluster, topic)))

@@ -56,6 +56,7 @@ const followAdvice = Effect.fnUntraced(function*(world: World) {
 
 itVirtual.each([
   { [SYNC]: true },
+  { [SYNC]: true, "delivery.guarantee": "at-least-once", "group.protocol": "consumer" },
   { [SYNC]: false },
   { [SYNC]: true, "failover.enabled": false },
   { [SYNC]: false, "replication.policy": "default" },
@@ -84,7 +85,7 @@ itVirtual("group sync is not advised against while a one-way topic needs it", ()
   Effect.gen(function*() {
     const world = yield* makeRecoveryWorld(["stock"], ACTIVE_ACTIVE)
     yield* world.addOppositeFlow
-    editFlows(world, (flows) => Object.assign(flows[1]!, { topics: ["orders"] }))
+    editFlows(world, (flows) => Object.assign(flows[1]!, { topics: ["orders"], "delivery.guarantee": "at-least-once" }))
     const { remedies } = (yield* listOpen(world)).find(({ code }) => code === "two-way-groups")
     assert.notInclude(JSON.stringify(remedies), SYNC)
   }))

@@ -42,6 +42,8 @@ export const makeSnapshot = (map: OffsetMap, changes: Partial<TranslationSnapsho
     floors: { stable: atTarget(END), samples: new Map() },
     periodsOf: ({ partition, topic }) => readPeriods(records, topic)(partition),
     copiedBack: () => null,
+    pairs: new Map(),
+    frontiers: new Map(),
     restored: UNRESTORED,
     tails: atTarget(END),
     unorderedCopies: new Map(),

@@ -36,6 +36,7 @@ const open = Effect.fnUntraced(function*({ isSourceDown = false, length = 4, rul
     groupId: "flow",
     topics: () => [topic],
     findTwoWay: () => Effect.succeed(() => false),
+    readPairs: () => Effect.succeed(new Map()),
     findSharedTargets: () => Effect.succeed(() => false)
   })
   const ask = (method: "resume" | "hasMapped" | "countSkipped", position: number, current?: number) =>

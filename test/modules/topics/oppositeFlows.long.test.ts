@@ -57,8 +57,8 @@ describe("a topic that keeps its name", () => {
     Effect.gen(function*() {
       const world = yield* makeWorld
       const { east, run, until, west } = world
-      yield* Effect.scoped(startAs(world, SECOND))
-      yield* world.configure(FIRST)
+      yield* Effect.scoped(startAs(world, { ...SECOND, "delivery.guarantee": "at-least-once" }))
+      yield* world.configure({ ...FIRST, "delivery.guarantee": "exactly-once" })
       const { flows: [{ runFindings }] } = yield* run("check")
       const { remedies } = runFindings.find(({ code }) => code === "two-way-groups")
       assert.match(remedies.at(-1).text, /flow second .* retire/)

@@ -30,7 +30,10 @@ const migrate = Effect.gen(function*() {
 
 /** Runs the reverse flow as another file would, under another name. */
 const mirrorBack = (world: FlowWorld) =>
-  world.runAs({ enabled: false }, { untilCaughtUp: true, others: [{ ...REVERSE, name: "elsewhere" }] })
+  world.runAs(
+    { enabled: false },
+    { untilCaughtUp: true, others: [{ ...REVERSE, name: "elsewhere", "delivery.guarantee": "at-least-once" }] }
+  )
 
 const assertNotSynced = (world: FlowWorld) =>
   Effect.gen(function*() {

@@ -240,7 +240,7 @@ class ReadinessWatch {
     const topics = [...state.topicStates.keys()].sort()
       .map((topic) => ({ topic, state: "promoted", moved: true, readers: [] } as const))
     const groups = stored.locations.groups.map((group) => ({ ...group, moved: true }))
-    const findings = judgeForFlow(flow, [reportUnprotected(file, flow)])
+    const findings = judgeForFlow(flow, [reportUnprotected(file, flow, controlLog.cached())])
     return { ...stored, checkedAtMs: wallMs, findings, locations: { topics, groups } }
   }
 

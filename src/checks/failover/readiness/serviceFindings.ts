@@ -1,4 +1,8 @@
 /** The findings that follow from the age of what a process knows. They need no request, so a silent cluster cannot delay them. Pure. */
+import type { ControlRecords } from "../../../flow/control/recordKind.ts"
+import { hasPartner } from "../../../flow/state/homes.ts"
+import { readHistory } from "../../../flow/state/topicHistory.ts"
+import { adviseOnTwoWay } from "../stranded.ts"
 import { CATALOG, isTopicStall } from "../../../catalog/catalog.ts"
 import { whyIrreversible } from "../../../config/reverseFlow.ts"
 import type { ResolvedFlow } from "../../../config/types.ts"
@@ -345,11 +349,14 @@ export const reportMissingLeader = ({ name }: ResolvedFlow, sinceMs: number): Fi
     { remedies: [{ text: "Check the logs of the flow's processes" }] }
   )
 
-export const reportUnprotected = (file: string, flow: ResolvedFlow): Finding => {
+export const reportUnprotected = (file: string, flow: ResolvedFlow, records: ControlRecords): Finding => {
   const { name, source, target } = flow
   const configured = flow.reverses ?? flow
   const purpose = `To mirror "${target}" to "${source}" once that cluster is back`
-  const remedy = whyIrreversible(configured) === null
+  const promoted = [...readHistory(records).promotions.keys()]
+  const remedy = promoted.length > 0 && promoted.every((topic) => hasPartner(records, topic))
+    ? adviseOnTwoWay(file, flow)
+    : whyIrreversible(configured) === null
     ? { text: purpose, command: makeCommand("reverse", file, { flow: configured.name }) }
     : { text: `${purpose}, add a second flow (docs/reference/loops.md, "Failback without reverse")` }
   const message = `"${target}" is the primary, and it is unprotected: it has no standby while "${source}" is down`

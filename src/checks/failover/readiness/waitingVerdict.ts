@@ -100,7 +100,7 @@ export const judgeWhileWaiting = (view: WaitingView, wallMs: number): ReadinessV
   const hasPendingTopics = topicStates.values().some((state) => state !== "promoted")
   if (failedEnd === "source" && topicStates.size > 0 && !hasPendingTopics) {
     // The findings about moving the clients no longer matter.
-    const findings = judgeForFlow(flow, [...ofTarget, reportUnprotected(file, flow)])
+    const findings = judgeForFlow(flow, [...ofTarget, reportUnprotected(file, flow, records)])
     return { ...stored, checkedAtMs: wallMs, findings, locations }
   }
   const own = [...ofTarget, ...failedEnd !== "target" && hasPendingTopics ? [reportUnknownLag(view)] : []]

@@ -16,6 +16,7 @@ import { offsetsTopicName } from "../../../offsets/offsetsTopic.ts"
 import { CLUSTER_NAME, type MissingAcl } from "../../../sync/acls/missingAcls.ts"
 import { listOppositeFlows, toKeptPrefix } from "../../../sync/groups/originOffsets.ts"
 import { checkpointsTopic, namingOf, offsetSyncsTopic } from "../../../topics/naming.ts"
+import { expectsPartner } from "../../../topics/twoWayPairs.ts"
 import { HEARTBEATS } from "../../../flow/heartbeatTopics.ts"
 import { applyRouting, listTargetNames } from "../../../mirror/transforms/routed.ts"
 import { ledgerTopicName } from "../../../txn/ledger/ledgerTopic.ts"
@@ -259,6 +260,16 @@ const requireOriginOffsets = (config: ResolvedConfig, flow: ResolvedFlow): Requi
     ...[reader, writer].map((client) => client("GROUP", other.offsets.groups.flatMap(toNamePatterns), ["DESCRIBE"]))
   ])
 
+/** The groups of a two-way topic are synced with the partner's offset map. A guard tests that, once the partner is known. */
+const requirePartnerMaps = (config: ResolvedConfig, flow: ResolvedFlow): Requirements => {
+  const inFile = listOppositeFlows(config, flow).filter(() => flow.control.provenance && flow.offsets.map)
+  const keepsNames = flow.replicationPolicy === "identity" || flow.topicMapping.size > 0
+  const names = [offsetsTopicName, historyTopicName].flatMap((nameOf) =>
+    expectsPartner(flow) ? [toPrefix(nameOf(""))] : inFile.map(({ name }) => toLiteralName(nameOf(name)))
+  )
+  return when(keepsNames && flow.reverses === undefined && names.length > 0, reader("TOPIC", names, ["READ"]))
+}
+
 const requireAclChanges = ({ control }: ResolvedFlow): Requirements => {
   const unsynced = "ACLs are not synced (sync.topic.acls.enabled)"
   const unblocked = "writes to the standby are not blocked"
@@ -300,6 +311,7 @@ export const listRequirements = (
   ...requireEmittedTopics(flow),
   ...when(flow.isFailoverEnabled, ...requireFailover(flow)),
   ...requireOriginOffsets(config, flow),
+  ...when(flow.isFailoverEnabled, ...requirePartnerMaps(config, flow)),
   ...requireAclChanges(flow)
 ]
 

@@ -7,6 +7,9 @@ import { chooseGuarantee, noopHooks } from "../../../service/bindings.ts"
 import { findHeartbeatTopics } from "../../../topics/heartbeatContents.ts"
 import { readTopicMapping } from "../../../topics/readMapping.ts"
 import type { MirroredTopic } from "../../../topics/selectTopics.ts"
+import { readPairs } from "../../../topics/twoWayPairs.ts"
+import type { TopicSnapshot } from "../../../checks/failover/snapshot.ts"
+import { isComparable } from "../../../checks/failover/topicInventory.ts"
 import type { FlowSession } from "../flowSession.ts"
 
 export type ConnectedSession = Pick<FlowSession, "clusters" | "config" | "flow">
@@ -20,6 +23,12 @@ export const readMapping = ({ clusters, config, flow }: FlowSession) =>
 
 export const readHeartbeatTopics = ({ clusters, flow }: FlowSession, topics: ReadonlyArray<MirroredTopic>) =>
   Effect.flatMap(clusters, (both) => findHeartbeatTopics(flow, both, topics))
+
+export const readSessionPairs = ({ clusters, config, flow }: FlowSession, { inventory, records }: TopicSnapshot) =>
+  Effect.flatMap(
+    clusters,
+    (both) => readPairs({ config, flow, clusters: both }, inventory.topics.filter(isComparable), records)
+  )
 
 /** Needs only the target. */
 export const readSessionLedger = ({ flow, target }: FlowSession) => readFlowLedger(target, flow.name)

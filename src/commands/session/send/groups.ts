@@ -13,6 +13,10 @@ import { assessOriginMove, assessRepeatedMove } from "../../../checks/failover/o
 import { commitOriginMoves, planOriginMove } from "../../../checks/failover/originMoves.ts"
 import { listMovingOffsets, type TopicSnapshot } from "../../../checks/failover/snapshot.ts"
 import { isPromoted } from "../../../checks/failover/topicInventory.ts"
+import { readGroupOffsets } from "../../../kafka/admin/groupOffsets.ts"
+import { partitionNameOf } from "../../../kafka/wire/partitionName.ts"
+import { commitGroup } from "../../../sync/groups/groupCommit.ts"
+import type { GroupOffset } from "../../../sync/groups/groupOffset.ts"
 import type { GroupPassRequest } from "../../../sync/groups/groupPass.ts"
 import { listOppositeFlows, readKeptOffsets } from "../../../sync/groups/originOffsets.ts"
 import { ignoresRenewal, needsRenewal, renewGroups } from "../../../sync/groups/offsetRenewal.ts"
@@ -41,6 +45,26 @@ export const advanceMovedGroups = Effect.fnUntraced(function*({ reader }: SendCo
     ...groups.size > 0 ? yield* advance({ topics: groupTopics, groups }) : []
   ]
 })
+
+/**
+ * Repeats a group's commit in two-way topics, where a process may have undone it before it confirmed the move. They cannot be translated
+ * again, because the source's offsets belong to the other flow by now. Returns why the commit has failed, or null.
+ */
+export const restoreMovedOffsets = Effect.fnUntraced(
+  function*({ reader: { target } }: SendContext, id: string, moved: ReadonlyArray<GroupOffset>) {
+    const kind = moved[0]?.kind ?? "consumer"
+    const current = yield* readGroupOffsets(target, id, kind)
+    const undone = moved.flatMap((row) => {
+      const { metadata, state, targetCommitted: offset } = row
+      const at = { topic: row.targetTopic, partition: row.targetPartition }
+      if (state !== "synced" || offset === null || (kind === "share" && offset !== row.targetPosition)) return []
+      return (current.get(partitionNameOf(at))?.offset ?? -1) < offset ? [{ ...at, offset, metadata }] : []
+    })
+    if (undone.length === 0) return null
+    const outcomes = yield* commitGroup(target, { id, kind }, undone)
+    return outcomes.values().find((failure) => failure !== null)?.reason ?? null
+  }
+)
 
 /** Without the source: commits the offsets in the target's own topics that the opposite flow has kept. */
 export const commitKeptOffsets = Effect.fnUntraced(function*(

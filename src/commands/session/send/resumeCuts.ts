@@ -38,6 +38,7 @@ import { isPromotedState } from "../../../flow/state/topicStates.ts"
 import { makeAdvisedError } from "../../../flow/findings/remedy.ts"
 import { applyRouting, listTargetNames, type RoutedTopic } from "../../../mirror/transforms/routed.ts"
 import { namingOf } from "../../../topics/naming.ts"
+import { findTwoWay, hasPartner } from "../../../flow/state/homes.ts"
 import { loopsBack } from "../../../topics/topology.ts"
 import { LAST_REFRESH, makePermission } from "../../../topics/permission.ts"
 import { readLaterPromotions } from "../../../topics/laterPromotions.ts"
@@ -310,12 +311,14 @@ export const planResumeCuts = Effect.fnUntraced(function*(
   const wasPromoted = (topic: string): boolean => isPromotedState(stateOf(topic)) || mayBePromoted(topic)
   // A file that also mirrors a topic back expects producers on both clusters.
   const written = [...withOwnRecords].filter((topic) =>
-    wasPromoted(topic) && !loopsBack(config, flow, topic, "enabled flows")
+    wasPromoted(topic) && !loopsBack(config, flow, topic, "enabled flows") && !hasPartner(records, topic)
   )
   if (written.length > 0 && !passOver) {
     const paused = stopped.map(({ source }) => source).filter((topic) => !wasPromoted(topic))
     return yield* refuseWritten(context, written.sort(), paused)
   }
+  // The partner copies those records to the source, so they hold no group back, and change no key on only one cluster.
+  for (const topic of withOwnRecords) if (findTwoWay(records, topic)?.obstacle === null) withOwnRecords.delete(topic)
   const accepted = passOver ? selected : selected.filter(({ source }) => withOwnRecords.has(source))
   return {
     before: [...before, ...yield* planChangedKeys(context, records, accepted)],

@@ -41,6 +41,7 @@ describe("a group sync", () => {
         groupId: "flow",
         topics,
         findTwoWay: () => Effect.succeed(() => false),
+        readPairs: () => Effect.succeed(new Map()),
         findSharedTargets: () => Effect.succeed(() => false)
       })
       const ids = Array.from({ length: 20 }, (_, n) => `app-${n}`)
