@@ -34,6 +34,13 @@ export const CANARIES: Readonly<Record<string, Canary>> = {
     replace: "true ||",
     script: "application-at-both-sites"
   },
+  "advances-the-frontier-early": {
+    invariant: 1,
+    file: "offsets/frontiers.ts",
+    find: /found\.get\(name\) \?\? to/,
+    replace: "to",
+    script: "frontier-of-a-stopped-partner"
+  },
   "passes-the-cut": {
     invariant: 1,
     file: "offsets/searches.ts",

@@ -15,13 +15,15 @@ import { drawNeighbors, simplifyScene } from "./neighbors/draws.ts"
 import { type NeighborHistory, runNeighbors } from "./neighbors/run.ts"
 import type { Violation } from "./oracle/violation.ts"
 import { recover } from "./recovery.ts"
+import { runRegions } from "./regions/run.ts"
+import { drawRegions, type RegionHistory, simplifyRegionScene } from "./regions/steps.ts"
 import { drawSetup, isReversible, type Setup, simplifySetup } from "./setup.ts"
 import { drawSite, type Needs } from "./site/draw.ts"
 import { insertSiteSteps, SITE_CHANGES } from "./site/steps.ts"
 import { findPurpose, readSite } from "./site/table.ts"
 import { judgeDeletedKeys } from "./siteChanges.ts"
 import { simplifyStep, type Step } from "./steps.ts"
-import { CAUSES, HEALTHY, INJURED, listNeeds, NEIGHBORS, THEMES } from "./themes.ts"
+import { CAUSES, HEALTHY, INJURED, listNeeds, NEIGHBORS, REGIONS, THEMES } from "./themes.ts"
 import type { Line } from "./transcript.ts"
 import { World } from "./world.ts"
 
@@ -35,11 +37,12 @@ export interface Script<S, T> {
 }
 
 type FlowHistory = Script<Setup, Step>
-export type History = FlowHistory | NeighborHistory | HealthyHistory | InjuredHistory | CauseHistory
+export type History = FlowHistory | NeighborHistory | HealthyHistory | InjuredHistory | CauseHistory | RegionHistory
 
 const hasNeighbors = (history: History): history is NeighborHistory => history.setup.layout === "neighbors"
 const isHealthy = (history: History): history is HealthyHistory => history.setup.layout === "healthy"
 const isInjured = (history: History): history is InjuredHistory => history.setup.layout === "injured"
+const hasRegions = (history: History): history is RegionHistory => history.setup.layout === "regions"
 const hasCause = (history: History): history is CauseHistory => history.setup.layout === "causes"
 
 export interface Result {
@@ -92,6 +95,7 @@ const drawFlowHistory = (seed: number, chosenTheme: string | undefined, ofStage:
 /** `ofStage` is what the clusters allow. */
 export const drawHistory = (seed: number, theme?: string, ofStage: Needs = {}): History => {
   if (theme === NEIGHBORS) return drawNeighbors(seed)
+  if (theme === REGIONS) return drawRegions(seed)
   if (theme === HEALTHY) return drawHealthy(seed)
   if (theme === INJURED) return drawInjured(seed)
   return theme === CAUSES ? drawCause(seed) : drawFlowHistory(seed, theme, ofStage)
@@ -128,6 +132,7 @@ const runFlowHistory = ({ seed, setup, steps }: FlowHistory, stage: Stage, rule:
     }))
 
 const runOnce = (history: History, stage: Stage, rule: string): Promise<Result> => {
+  if (hasRegions(history)) return runRegions(history, stage)
   if (isHealthy(history)) return runHealthy(history, stage)
   if (isInjured(history)) return runInjured(history, stage)
   if (hasCause(history)) return runCauses(history, stage)
@@ -181,6 +186,7 @@ const shrinkScript = async <S, T>(
 export const shrink = (history: History, rule: string, stage: Stage): Promise<History> => {
   const fails = async (smaller: History): Promise<boolean> =>
     (await runHistory(smaller, stage, rule)).violations.some((violation) => violation.rule === rule)
+  if (hasRegions(history)) return shrinkScript(history, fails, simplifyRegionScene)
   if (isHealthy(history)) return shrinkScript(history, fails, simplifyHealthyScene)
   if (isInjured(history)) return shrinkScript(history, fails, simplifyHealthyScene)
   // It has one step, and a simpler scene may lack what its cause needs.

@@ -9,6 +9,9 @@ describe("the drill", () => {
   it(`finds that the theme neighbors does no damage from seed ${FRESH_SEED}`, () =>
     assertPasses(`10 seeds from ${FRESH_SEED}`, "--theme", "neighbors", "--seed", FRESH_SEED, "--count", 10))
 
+  it(`finds that groups move between two regions from seed ${FRESH_SEED}`, () =>
+    assertPasses(`20 seeds from ${FRESH_SEED}`, "--theme", "regions", "--seed", FRESH_SEED, "--count", 20))
+
   it(`finds that late requests do no harm from seed ${FRESH_SEED}`, () =>
     assertPasses(`20 seeds from ${FRESH_SEED}`, "--theme", "late", "--seed", FRESH_SEED, "--count", 20))
 

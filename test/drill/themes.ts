@@ -30,7 +30,8 @@ export const NEIGHBORS = "neighbors"
 export const HEALTHY = "healthy"
 export const INJURED = "injured"
 export const CAUSES = "causes"
-export const SITE_THEMES: ReadonlyArray<string> = [NEIGHBORS, HEALTHY, INJURED, CAUSES]
+export const REGIONS = "regions"
+export const SITE_THEMES: ReadonlyArray<string> = [NEIGHBORS, HEALTHY, INJURED, CAUSES, REGIONS]
 
 const allBut = <D extends Dimension>(dimension: D, ...left: ReadonlyArray<Value<D>>): ReadonlyArray<Value<D>> =>
   listValues(dimension).filter((value) => !left.includes(value))
@@ -287,6 +288,17 @@ const OF_SITE_THEMES: Readonly<Record<string, Combination>> = {
     access: ["closed", "none"],
     source: ["kafka-4"],
     target: ["kafka-4"]
+  },
+  [REGIONS]: {
+    ...EXACTLY_ONCE,
+    file: ["written"],
+    flows: ["both-ways", "two-files"],
+    names: ["identical"],
+    transform: ["none"],
+    access: ["none"],
+    login: ["none"],
+    target: ["kafka-4", "kafka-3"],
+    applications: ["member", "assigns", "share"]
   },
   [NEIGHBORS]: {
     file: ["written", "minimal", "migration", "recovery"],
