@@ -5,14 +5,27 @@ import type { Change } from "../../kafka/admin/changes.ts"
 import { ownGroups } from "../../sync/groups/internalGroups.ts"
 import { groupFilter, listConsumingGroups } from "../../sync/groups/selectGroups.ts"
 import { LAST_REFRESH, makePermission } from "../../topics/permission.ts"
+import { readCommands } from "../../flow/state/flowCommands.ts"
+import { expectsPartner, NO_PAIRS, readPairs } from "../../topics/twoWayPairs.ts"
 import type { FlowStep } from "./step.ts"
 
 export const groupSync: FlowStep = {
-  plan: Effect.fnUntraced(function*({ clusters: { source }, config, controlLog, flow, mapping }) {
+  plan: Effect.fnUntraced(function*({ clusters, config, controlLog, flow, mapping }) {
+    if (!flow.offsets.syncGroups) return {}
+    const { source } = clusters
     const records = controlLog.cached()
     const may = makePermission(records)
-    const topics = mapping.topics.filter((topic) => may("groups", topic, LAST_REFRESH))
-    if (!flow.offsets.syncGroups || topics.length === 0) return {}
+    // The first pass stores a new partner, which permits the sync in a topic that others use.
+    const pairs = yield* readPairs({ clusters, config, flow }, expectsPartner(flow) ? mapping.topics : [], records)
+      .pipe(
+        Effect.orElseSucceed(() => NO_PAIRS)
+      )
+    const { may: isInState } = readCommands(records)
+    const topics = mapping.topics.filter((topic) =>
+      may("groups", topic, LAST_REFRESH) ||
+      (pairs.get(topic.source)?.obstacle === null && isInState("groups", topic.source))
+    )
+    if (topics.length === 0) return {}
     const own = ownGroups(config, flow, records)
     const matches = groupFilter(flow.offsets.groups, flow.offsets.groupsExclude, () => own)
     // The other checks report a source whose groups cannot be read.

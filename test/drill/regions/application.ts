@@ -37,7 +37,9 @@ export class Application {
     return Effect.gen({ self: this }, function*() {
       const offsets = yield* this.readOffsets(side)
       const logs = yield* Effect.forEach(PARTITIONS, (partition) => this.#world.readLog(side, partition))
-      return new Set(logs.flatMap((log, n) => log.filter(({ offset }) => offset < offsets[n]!).map(({ value }) => value)))
+      return new Set(
+        logs.flatMap((log, n) => log.filter(({ offset }) => offset < offsets[n]!).map(({ value }) => value))
+      )
     })
   }
 
@@ -76,7 +78,9 @@ export class Application {
     return Effect.gen({ self: this }, function*() {
       yield* this.stop
       const logs = yield* Effect.forEach(PARTITIONS, (partition) => this.#world.readLog(this.home, partition))
-      const offsets = logs.map((log, n) => log.filter(({ offset }) => offset < this.#offsets[n]!).at(-count)?.offset ?? 0)
+      const offsets = logs.map((log, n) =>
+        log.filter(({ offset }) => offset < this.#offsets[n]!).at(-count)?.offset ?? 0
+      )
       this.#world.note(`${this.group.name} is reset on ${this.home} to ${offsets.join(", ")}`)
       yield* this.#commit(offsets)
     })
@@ -96,7 +100,11 @@ export class Application {
     return Effect.map(this.readPassed(this.home), (now) => {
       const [skipped, reread] = [now.difference(before), before.difference(now)]
       if (skipped.size > 0) {
-        this.#world.fail({ invariant: 1, rule: "a move skips a record", detail: `${this.group.name}: ${listFirst(skipped)}` })
+        this.#world.fail({
+          invariant: 1,
+          rule: "a move skips a record",
+          detail: `${this.group.name}: ${listFirst(skipped)}`
+        })
       }
       if (reread.size <= counted) return
       const detail = `${this.group.name} rereads ${reread.size}, and promote has counted ${counted}`

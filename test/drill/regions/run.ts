@@ -20,14 +20,16 @@ interface Scenario {
 }
 
 /** Judges the applications meanwhile. Returns false if the condition does not hold in time. */
-const until = Effect.fnUntraced(function*({ applications }: Scenario, condition: Effect.Effect<boolean>, timeoutMs: number) {
-  for (let leftMs = timeoutMs;; leftMs -= 2000) {
-    for (const application of applications) yield* application.judge
-    if (yield* condition) return true
-    if (leftMs <= 0) return false
-    yield* Effect.sleep(Math.min(leftMs, 2000))
+const until = Effect.fnUntraced(
+  function*({ applications }: Scenario, condition: Effect.Effect<boolean>, timeoutMs: number) {
+    for (let leftMs = timeoutMs;; leftMs -= 2000) {
+      for (const application of applications) yield* application.judge
+      if (yield* condition) return true
+      if (leftMs <= 0) return false
+      yield* Effect.sleep(Math.min(leftMs, 2000))
+    }
   }
-})
+)
 
 const heal = Effect.fnUntraced(function*({ world }: Scenario) {
   const { lost } = world
@@ -44,7 +46,10 @@ const heal = Effect.fnUntraced(function*({ world }: Scenario) {
 
 /** A finding without a count allows any number, because it says so. */
 const countRereads = (command: Invocation): number =>
-  command.findings().filter(({ code }) => code === "group-rereads").reduce((sum, { records }) => sum + (records ?? Infinity), 0)
+  command.findings().filter(({ code }) => code === "group-rereads").reduce(
+    (sum, { records }) => sum + (records ?? Infinity),
+    0
+  )
 
 const move = Effect.fnUntraced(function*(scenario: Scenario, application: Application, killedAt: number) {
   const { world } = scenario
@@ -96,7 +101,9 @@ const runStep = Effect.fnUntraced(function*(scenario: Scenario, step: RegionStep
       world.producing = step.sides
       return world.note(`the producers run on ${step.sides.join(" and ") || "neither region"}`)
     case "transact":
-      return void transactions.push(yield* Effect.forkDetach(transact(world, step.side, step.ms, step.commits === true)))
+      return void transactions.push(
+        yield* Effect.forkDetach(transact(world, step.side, step.ms, step.commits === true))
+      )
     case "consume":
       return yield* application.consume(step.count || Infinity)
     case "reset":
@@ -126,11 +133,15 @@ const readValues = (world: RegionWorld, side: Side) =>
     (logs) => logs.flat().map(({ value }) => value)
   )
 
-const listCauses = ({ services }: RegionWorld) =>
-  Effect.map(
-    Effect.forEach(services.values(), ({ status }) => status ?? Effect.succeed({ flows: [] })),
-    (all) => all.flatMap(({ flows }) => flows.flatMap(({ summary }) => summary.causes.map(({ evidence, headline }) => evidence?.message ?? headline)))
-  )
+const listCauses = Effect.fnUntraced(function*({ services }: RegionWorld) {
+  const causes: Array<string> = []
+  for (const { name, status } of services.values()) {
+    if (status === null) causes.push(`${name} serves no status`)
+    const flows = status === null ? [] : (yield* status).flows
+    causes.push(...flows.flatMap(({ summary }) => summary.causes.map((one) => one.evidence?.message ?? one.headline)))
+  }
+  return causes
+})
 
 /** Once the faults and the producers stop, both regions get every record once, and a group that has caught up would reread nothing. */
 const finish = Effect.fnUntraced(function*(scenario: Scenario) {
@@ -141,22 +152,31 @@ const finish = Effect.fnUntraced(function*(scenario: Scenario) {
   const converge = (rule: string, findFault: Effect.Effect<string | undefined>) =>
     Effect.gen(function*() {
       const isSound = Effect.andThen(world.startServices, Effect.map(findFault, (fault) => fault === undefined))
-      if (!(yield* until(scenario, isSound, CONVERGENCE_MS))) world.fail({ invariant: 11, rule, detail: `${yield* findFault}` })
+      if (!(yield* until(scenario, isSound, CONVERGENCE_MS))) {
+        world.fail({ invariant: 11, rule, detail: `${yield* findFault}` })
+      }
     })
   yield* heal(scenario)
-  yield* converge("a region lacks a record, or has one twice", Effect.map(
-    Effect.forEach(SIDES, (side) => readValues(world, side)),
-    (all) => SIDES.find((_, n) => all[n]!.length !== world.produced.size || !world.produced.isSubsetOf(new Set(all[n])))
-  ))
+  yield* converge(
+    "a region lacks a record, or has one twice",
+    Effect.map(
+      Effect.forEach(SIDES, (side) => readValues(world, side)),
+      (all) =>
+        SIDES.find((_, n) => all[n]!.length !== world.produced.size || !world.produced.isSubsetOf(new Set(all[n])))
+    )
+  )
   for (const application of applications) {
     yield* application.consume(Infinity)
     const [missed] = world.produced.difference(application.processed)
     if (missed !== undefined) world.fail({ invariant: 1, rule: "an application never gets a record", detail: missed })
   }
-  yield* converge("a group that has caught up would reread", Effect.map(
-    Effect.forEach(applications, (one) => one.readPassed(otherSide(one.home))),
-    (passed) => applications.find((_, n) => passed[n]!.size < world.produced.size)?.group.name
-  ))
+  yield* converge(
+    "a group that has caught up would reread",
+    Effect.map(
+      Effect.forEach(applications, (one) => one.readPassed(otherSide(one.home))),
+      (passed) => applications.find((_, n) => passed[n]!.size < world.produced.size)?.group.name
+    )
+  )
   yield* converge("the status asks for attention", Effect.map(listCauses(world), ([first]) => first))
 })
 
@@ -200,7 +220,9 @@ export const runRegions = ({ seed, setup, steps }: RegionHistory, stage: Stage):
         if (world.violations.size === 0) yield* finish(scenario)
       }).pipe(
         Effect.catchDefect((defect) =>
-          Effect.sync(() => world.fail({ invariant: 6, rule: "the drill failed", detail: `${(defect as Error).stack}` }))
+          Effect.sync(() =>
+            world.fail({ invariant: 6, rule: "the drill failed", detail: `${(defect as Error).stack}` })
+          )
         )
       )
       world.killAll()

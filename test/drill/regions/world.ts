@@ -107,7 +107,9 @@ export class RegionWorld extends Transcript implements Machine {
       process.signal("SIGKILL")
       const invocation = new Invocation(args, [])
       invocation.finish(process.code!, process.out)
-      this.note(`  exit code ${process.code} after ${requests} requests${process.code === 1 ? `: ${process.lines.at(-1)}` : ""}`)
+      this.note(
+        `  exit code ${process.code} after ${requests} requests${process.code === 1 ? `: ${process.lines.at(-1)}` : ""}`
+      )
       for (const { code, message, outcome } of invocation.findings()) this.note(`  ${outcome} [${code}] ${message}`)
       return invocation
     })
