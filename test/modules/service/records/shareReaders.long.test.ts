@@ -76,11 +76,16 @@ describe.each(["share", "consumer"])("in %s mode", (mode) => {
         "errors.tolerance": "all",
         "errors.deadletterqueue.topic.name": "dead"
       })
-      yield* world.catchUp
+      // The mask can read no record of "jobs", so each run ends with an error.
+      const catchUp = Effect.map(
+        Effect.flip(world.catchUp),
+        ({ message }) => assert.include(message, "has failed on jobs")
+      )
+      yield* catchUp
       yield* startShareGroup(world.west, "dead", 0)
       world.east.append("orders", 0, Array(BACKLOG).fill({ value: `{"secret":1}` }))
       fill(world.east, "jobs")
-      yield* world.catchUp
+      yield* catchUp
       assertLimited(measureCopy(world, "dead"), END + 3)
       assertUnlimited(measureCopy(world, "orders"))
       yield* startShareGroup(world.east, "jobs", END)
