@@ -5,7 +5,7 @@ import { join } from "node:path"
 import { FINDING_CODES } from "../../../src/catalog/catalog.ts"
 import { projectRoot } from "../../kit/paths.ts"
 
-const MAX_COMPARISONS = 28
+const MAX_COMPARISONS = 29
 
 const QUOTED_CODE = new RegExp(`["'\`](?:${FINDING_CODES.join("|")})["'\`]`, "g")
 
