@@ -147,7 +147,9 @@ it.live("the guide collects every sale once, while shops go offline, return, and
       yield* Effect.promise(() => rebuildCluster(reinstalled.kafka))
       return yield* reinstalled.open
     })
-    const [newTill] = yield* Effect.all([reinstall, add], { concurrency: 2 })
+    // A reload also restarts the flows that a reinstalled shop has stopped, so the shop is added first.
+    yield* add
+    const newTill = yield* reinstall
     for (const flow of listShopFlows("shop2")) yield* waitForFlow(flow, new RegExp(`retire \\S+ --flow ${flow} --yes`))
     file.configure(listShopFlows("shop2"), { enabled: false })
     yield* reload("stopped shop2-sales, shop2-prices")
