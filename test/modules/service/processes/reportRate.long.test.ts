@@ -8,10 +8,12 @@ import { PROVIDED } from "../../mirror/transforms/world.ts"
 import { makeOutage, makeProcessWorld } from "../processWorld.ts"
 
 const PARTITIONS = 8
-const PERIOD_SECONDS = 240
+const SECONDS = 480
+const BYTES_AT_ONCE = 100_000
+const BYTES_PER_DAY = 8_000_000
 
 itVirtual(
-  "a lookup that fails now and then costs each process under 8 MB of reports a day",
+  "a lookup that fails now and then costs each process 100 kB of reports at once, and then under 8 MB a day",
   () =>
     Effect.gen(function*() {
       const world = yield* makeProcessWorld({ ...PROVIDED, "group.protocol": "consumer" }, PARTITIONS)
@@ -28,19 +30,13 @@ itVirtual(
           .flatMap(({ partitions }) => partitions[0].log.batches.map(({ view }) => view))
           .filter((view) => decodeRecords(view).some(({ key }) => ProcessReportRecord.isKey(`${key}`)))
           .reduce((sum, view) => sum + view.sizeInBytes, 0)
-      const feed = Effect.gen(function*() {
-        for (let n = 0; n < 2 * PERIOD_SECONDS; n++) {
-          world.append("sales", n % PARTITIONS, "a")
-          yield* Effect.sleep("500 millis")
-        }
-      })
-      // The first period uses up what a process may write at once.
-      yield* feed
-      const before = countBytes()
-      yield* feed
-      const megabytesPerDay = (countBytes() - before) / PERIOD_SECONDS * 86_400 / 1e6
-      assert.isAbove(megabytesPerDay, 0)
-      assert.isBelow(megabytesPerDay, 2 * 8)
+      for (let n = 0; n < 2 * SECONDS; n++) {
+        world.append("sales", n % PARTITIONS, "a")
+        yield* Effect.sleep("500 millis")
+      }
+      const bytesOfEach = countBytes() / both.length
+      assert.isAbove(bytesOfEach, BYTES_AT_ONCE, "the reports are too few to test the budget")
+      assert.isBelow(bytesOfEach, BYTES_AT_ONCE + BYTES_PER_DAY * SECONDS / 86_400)
       yield* world.until("the end of every report", () => both.every(({ flow }) => flow().state === "running"))
     })
 )
