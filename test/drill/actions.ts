@@ -102,7 +102,7 @@ const listArguments = (world: World, step: CommandStep): ReadonlyArray<string> |
   const name = args[0]!
   if (step.namesFlow || (world.setup.layout === "two-way" && DIRECTED.has(name))) args.push("--flow", route.flow)
   if (step.namesTopic) args.push("--topic", route.topic)
-  if (step.group !== undefined) args.push("--group", world.clusters.prefix + step.group)
+  if (step.group !== undefined) args.push("--group", step.group)
   if (name === "promote" && world.oracles.some((one) => one.route.turns > 0)) args.push("--to", route.target)
   if (name !== "skip") return args
   return record === undefined
@@ -146,7 +146,7 @@ const verify = Effect.fnUntraced(function*(world: World) {
 })
 
 const reload = (world: World, { edits, host }: StepOf<"reload">): void => {
-  world.configure(edits.reduce((settings, name) => EDITS[name](settings, world.clusters.prefix), world.settings))
+  world.configure(edits.reduce((settings, name) => EDITS[name](settings), world.settings))
   const reloaded = world.liveServices.filter(({ name }) => host === "all" || name === nameHost(world, host))
   world.note(`edit ${edits.join(", ")} in the file; kill -HUP ${reloaded.map(({ name }) => name).join(" ")}`)
   world.standby.hasMixedFiles ||= reloaded.length < world.liveServices.length

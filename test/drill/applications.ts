@@ -46,7 +46,7 @@ export const produce = Effect.fnUntraced(function*(world: World, oracle: Oracle,
   }))
   const transaction = batch.transaction === undefined || (oracle.hasEqualOffsets && log.side === oracle.route.source)
     ? null
-    : yield* client.beginTransaction(`${world.clusters.prefix}producer-${world.next()}`, log)
+    : yield* client.beginTransaction(`producer-${world.next()}`, log)
   const first = yield* client.produce(log, messages, transaction)
   for (const [index, { value }] of messages.entries()) oracle.wrote(log, first + index, value, isPoison)
   const how = [

@@ -30,8 +30,8 @@ export interface StandbyInstance {
 const REPORT_MS = 120_000
 const SYNC_TIMEOUT_MS = 90_000
 
-const toGroup = ({ clusters, setup }: World, kind: InstanceKind): Group => ({
-  name: `${clusters.prefix}indexer-${kind}`,
+const toGroup = ({ setup }: World, kind: InstanceKind): Group => ({
+  name: `indexer-${kind}`,
   kind: kind === "share" ? findWorkersKind(setup) : "consumer"
 })
 

@@ -385,7 +385,8 @@ export class Client {
 }
 
 export const openClient = Effect.fnUntraced(function*(clusters: Reachable, side: string) {
-  const settings = { "bootstrap.servers": clusters.bootstrap[side]!, "client.id": CLIENT_ID }
+  const bootstrap = clusters.bootstrapWithoutLogin ?? clusters.bootstrap
+  const settings = { "bootstrap.servers": bootstrap[side]!, "client.id": CLIENT_ID }
   const config = yield* parseClientConfig(settings)
   return new Client(clusterOn(side, config, yield* clusters.openPool(side)(config, parseSecurity(settings))))
 }, Effect.orDie)

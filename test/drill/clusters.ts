@@ -1,7 +1,7 @@
-/** The two clusters of a drill: embedded ones in virtual time, or real brokers that several seeds share. */
+/** The two clusters of a drill: what they offer a history, and the embedded ones, which run in virtual time. */
 import { Clock, Effect, Exit, Random, Scheduler, Scope } from "effect"
 import { decodeRecords } from "../../src/kafka/wire/batch/records.ts"
-import { makeBrokerPool } from "../../src/kafka/wire/client/brokerPool.ts"
+import type { makeBrokerPool } from "../../src/kafka/wire/client/brokerPool.ts"
 import { PROBE } from "../../src/kafka/wire/client/connectionKeys.ts"
 import { createPartitions } from "../../src/kafka/wire/messages/createPartitions.ts"
 import { createTopics } from "../../src/kafka/wire/messages/createTopics.ts"
@@ -24,6 +24,8 @@ export type Side = typeof SIDES[number]
 /** What a client needs of some clusters, by their names. */
 export interface Reachable {
   readonly bootstrap: Readonly<Record<string, string>>
+  /** For the drill's own clients, if the mirror's listener asks for a login. */
+  readonly bootstrapWithoutLogin?: Readonly<Record<string, string>>
   openPool(name: string): typeof makeBrokerPool
 }
 
@@ -34,13 +36,12 @@ export interface EmbeddedCluster extends Embedded {
   readonly openPool: typeof makeBrokerPool
 }
 
-export interface Clusters {
+export interface Clusters extends Reachable {
   readonly bootstrap: Readonly<Record<Side, string>>
-  /** Starts the name of every topic, group and flow. */
-  readonly prefix: string
   readonly openPool: (side: Side) => typeof makeBrokerPool
-  /** The real brokers have no authorizer. */
-  readonly acls?: Readonly<Record<Side, EmbeddedAcls>>
+  readonly security: Readonly<Record<Side, Security>>
+  /** Makes the ACLs of `security` agree with those of real brokers. Run it after a change of the first, and before they are judged. */
+  readonly exchangeAcls: Effect.Effect<void>
   /** Runs the log cleaner on a topic's first partition. Real brokers choose their own time. */
   readonly compact?: (side: Side, topic: string) => void
   /** The topics on which onceover has no ACL. */
@@ -53,7 +54,7 @@ export interface Clusters {
 export const listBrokers = ({ bootstrap }: Reachable, side: string): ReadonlyArray<string> =>
   bootstrap[side]!.split(",")
 
-/** Real brokers ignore these, because several histories share them and this process. */
+/** Real brokers take only the site. */
 export interface StageOptions {
   readonly seed: number
   /** The values in which the site differs from the plain one. */
@@ -216,8 +217,8 @@ export const embeddedStage: Stage = (options, work) => {
     return yield* work({
       bootstrap: { east: embedded.east.bootstrap, west: embedded.west.bootstrap },
       embedded,
-      prefix: "",
-      acls: { east: embedded.east.acls, west: embedded.west.acls },
+      security: { east: embedded.east.security, west: embedded.west.security },
+      exchangeAcls: Effect.void,
       denied: { east: denyTopics(embedded.east, isMirror), west: denyTopics(embedded.west, isMirror) },
       replaceBroker: (side, id) => replaceBroker(embedded[side], id),
       compact: (side, topic) => compact(embedded[side].log(topic, 0)),
@@ -225,12 +226,4 @@ export const embeddedStage: Stage = (options, work) => {
     })
   })
   return runInLoop(options.seed, staged)
-}
-
-export const realStage = (bootstrap: Clusters["bootstrap"]): Stage => {
-  let runs = 0
-  return (_, work) =>
-    Effect.runPromise(
-      Effect.scoped(work({ bootstrap, prefix: `run${++runs}-`, isReal: true, openPool: () => makeBrokerPool }))
-    )
 }

@@ -5,7 +5,6 @@ import { basename, join } from "node:path"
 import { scriptOptions } from "../kit/scriptOptions.ts"
 import { BUDGET_PATCHES } from "./budgets.ts"
 import { CANARIES } from "./canaries.ts"
-import type { Stage } from "./clusters.ts"
 import type { History, Result } from "./history.ts"
 import { installHooks, isSwitchable } from "./hooks.ts"
 import { formatScript, listScripts, readScript } from "./scripts.ts"
@@ -16,7 +15,7 @@ const OPTIONS = {
   seed: { type: "string", default: "1" },
   count: { type: "string", default: "1" },
   kafka: { type: "string", default: "embedded" },
-  parallel: { type: "string", default: "4" },
+  parallel: { type: "string", default: "2" },
   script: { type: "string" },
   save: { type: "string" },
   canary: { type: "string" },
@@ -32,18 +31,6 @@ const checkChoice = (flag: string, value: string | undefined, allowed: ReadonlyA
 const formatTranscript = ({ setup }: History, { lines }: Result, withLog: boolean): string =>
   [JSON.stringify(setup), ...lines.flatMap(({ isLog, text }) => withLog || !isLog ? [text] : [])].join("\n")
 
-const withStage = async <A>(isReal: boolean, work: (stage: Stage) => Promise<A>): Promise<A> => {
-  const { embeddedStage, realStage } = await import("./clusters.ts")
-  if (!isReal) return work(embeddedStage)
-  const { startClusters } = await import("../kit/kafka.ts")
-  const [east, west] = await startClusters([{ name: "east" }, { name: "west" }])
-  try {
-    return await work(realStage({ east: east!.bootstrap, west: west!.bootstrap }))
-  } finally {
-    await Promise.all([east!.stop(), west!.stop()])
-  }
-}
-
 /** The canaries that can share a process. */
 export const listSwitchable = (): ReadonlyArray<string> =>
   Object.keys(CANARIES).filter((name) => CANARIES[name]!.more === undefined && isSwitchable(CANARIES[name]!))
@@ -53,10 +40,11 @@ const runCanaries = async (names: ReadonlyArray<string>, print: (text: string) =
   const canaries = Object.entries(CANARIES).filter(([name]) => names.includes(name))
   installHooks(BUDGET_PATCHES, canaries)
   const { runHistory } = await import("./history.ts")
+  const { embeddedStage } = await import("./clusters.ts")
   let missed = 0
   for (const [name, { invariant, script }] of canaries) {
     switchCanary(name)
-    const { violations } = await withStage(false, (stage) => runHistory(readScript(script), stage))
+    const { violations } = await runHistory(readScript(script), embeddedStage)
     const found = violations.find((violation) => violation.invariant === invariant)
     if (found === undefined) missed++
     print(found === undefined ? `${name} is not detected` : `${name} breaks invariant ${invariant}: ${found.rule}`)
@@ -101,10 +89,11 @@ export const drillCommand = async (args: ReadonlyArray<string>, print: (text: st
         (_, n) => [`${first + n}`, drawHistory(first + n, values.theme, isReal ? ON_REAL_BROKERS : {})]
       )
   )
+  const stage = isReal ? (await import("./realClusters.ts")).realStage : (await import("./clusters.ts")).embeddedStage
   let runs = 0
   const failures = new Map<string, Array<string>>()
 
-  const runOne = async (name: string, history: History, stage: Stage): Promise<void> => {
+  const runOne = async (name: string, history: History): Promise<void> => {
     // A canary has to be detected only once.
     if (canary !== undefined && failures.size > 0) return
     runs++
@@ -113,6 +102,7 @@ export const drillCommand = async (args: ReadonlyArray<string>, print: (text: st
       rule.includes(values.rule ?? "") && invariant === (canary?.invariant ?? invariant)
     )
     if (histories.size === 1 && violations.length === 0) print(formatTranscript(history, result, values.log))
+    else if (isReal && violations.length === 0) print(`${name} passes on ${JSON.stringify(history.setup.site)}`)
     for (const { detail, invariant, rule } of violations) {
       const title = `invariant ${invariant}: ${rule}`
       const isFirst = !failures.has(title)
@@ -127,12 +117,11 @@ export const drillCommand = async (args: ReadonlyArray<string>, print: (text: st
       writeFileSync(join(values.save, `${name}.json`), formatScript(small))
     }
   }
-  await withStage(isReal, (stage) =>
-    Effect.runPromise(
-      Effect.forEach(histories, ([name, history]) => Effect.promise(() => runOne(name, history, stage)), {
-        concurrency: isReal ? parallel : 1
-      })
-    ))
+  await Effect.runPromise(
+    Effect.forEach(histories, ([name, history]) => Effect.promise(() => runOne(name, history)), {
+      concurrency: isReal ? parallel : 1
+    })
+  )
 
   for (const [title, names] of [...failures].sort()) print(`${title}: ${names.join(" ")}`)
   const failed = new Set([...failures.values()].flat()).size

@@ -6,7 +6,7 @@ import type { Settings } from "./setup.ts"
 import type { World } from "./world.ts"
 
 const OUT = "/etc/onceover/first.yaml"
-/** The setup decides these. On real brokers, several runs share the clusters. */
+/** The setup decides these. */
 const DRAWN = new Set(["name", "source", "target", "topics", "group.id", "replication.policy"])
 
 /** The setup's own settings replace those of `init`, as an operator's edits do. */

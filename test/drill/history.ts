@@ -64,9 +64,13 @@ const drawPrologue = (dice: Dice, { layout }: Setup): ReadonlyArray<Step> => {
   return [fill(0), ...dice.chance(layout === "one-flow" ? 0.7 : 0.95) ? [fill(1)] : [], launch]
 }
 
-/** Real brokers are those of Kafka 4, without an authorizer. */
+/** An API key needs a service's principal builder, and IAM its authorizer. */
 export const ON_REAL_BROKERS: Needs = {
-  only: { access: ["none"], login: ["none"], source: ["kafka-4"], target: ["kafka-4"] }
+  only: {
+    access: ["none", "closed", "open", "open-target"],
+    login: ["none", "principal", "super-user"],
+    target: ["kafka-4", "kafka-3"]
+  }
 }
 
 const drawFlowHistory = (seed: number, chosenTheme: string | undefined, ofStage: Needs): FlowHistory => {

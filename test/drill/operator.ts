@@ -63,7 +63,8 @@ export const runCommand = Effect.fnUntraced(function*(
   const command = new Invocation(args, (only === undefined ? world.oracles : [only]).map(({ route }) => route))
   const oracles = world.oracles.filter(({ route }) => command.routes.includes(route))
   world.hasMoved ||= changesState(command)
-  if (command.name === "promote") world.site.access?.grantUncopied()
+  if (command.name === "promote") world.site.access.grantUncopied()
+  yield* world.clusters.exchangeAcls
   const duty = findDuty(world, command, oracles)
   const judgeAgainstStatus = yield* watchCommand(world, command)
   const wasDown = new Set(interruption === undefined && world.running.size === 0 ? world.unreachable : [])

@@ -10,7 +10,7 @@ import type { World } from "./world.ts"
 /** A reader under another group id gets every record that the group has not read. */
 export const rehearse = Effect.fnUntraced(function*(world: World, oracle: Oracle, group: Group) {
   const { flow, target, targetTopic } = oracle.route
-  const double = { ...group, name: `${world.clusters.prefix}rehearsal-${world.next()}` }
+  const double = { ...group, name: `rehearsal-${world.next()}` }
   const options = ["--flow", flow, "--group", group.name, "--as", double.name, "--commit"]
   const { command } = yield* runCommand(world, ["offsets", "translate", ...options])
   if (!command.isUndisturbed || !oracle.is("mirroring")) return

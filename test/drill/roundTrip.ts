@@ -67,7 +67,7 @@ const promote = Effect.fnUntraced(function*(world: World, { route }: Oracle, isF
 export const roundTrip = Effect.fnUntraced(function*(world: World, step: StepOf<"roundTrip">) {
   const [forth, back] = [world.oracles[0]!, world.oracles[1]!]
   if (world.setup.layout !== "two-way" || !isSound(forth) || !isSound(back) || world.unreachable.size > 0) return
-  const group: Group = { name: `${world.clusters.prefix}traveller-${world.next()}`, kind: "consumer" }
+  const group: Group = { name: `traveller-${world.next()}`, kind: "consumer" }
   const traveller: Traveller = { group, read: new Set() }
   const resume = ({ route }: Oracle) => runCommand(world, ["resume", "--flow", route.flow])
   yield* mirrorMore(world, back)

@@ -111,15 +111,15 @@ export const without = (settings: Settings, key: string): Settings =>
 export const EDIT_NAMES = ["tasks", "start", "deadLetters", "mode"] as const
 export type EditName = typeof EDIT_NAMES[number]
 
-export const EDITS: Readonly<Record<EditName, (settings: Settings, prefix: string) => Settings>> = {
+export const EDITS: Readonly<Record<EditName, (settings: Settings) => Settings>> = {
   tasks: (settings) => ({ ...settings, "tasks.max": settings["tasks.max"] === 2 ? 1 : 2 }),
   start: (settings) => without(settings, "topic.start"),
-  deadLetters: (settings, prefix) =>
+  deadLetters: (settings) =>
     settings["offsets"] === "equal" ? settings : ({
       ...settings,
       ...usesLookup(settings) && LIMITED_RETRIES,
       "on.record.refused": "deadletter",
-      "errors.deadletterqueue.topic.name": `${prefix}dead-letters`,
+      "errors.deadletterqueue.topic.name": "dead-letters",
       "errors.deadletterqueue.content": settings["tasks.max"] === 2 ? "position" : "record",
       "errors.deadletterqueue.topic.replication.factor": 1
     }),
@@ -177,13 +177,13 @@ export const isReversible = (setup: Setup): boolean =>
   keepsNames(setup) && setup.layout !== "two-way" && readSite(setup).transform === "none" &&
   setup.settings["delivery.guarantee"] !== "at-least-once" && setup.settings["offsets"] !== "equal"
 
-export const listRoutes = (setup: Setup, prefix: string): ReadonlyArray<Route> => {
+export const listRoutes = (setup: Setup): ReadonlyArray<Route> => {
   const route = (flow: string, source: Side, topic: string): Route => ({
-    flow: prefix + flow,
+    flow,
     source,
     target: source === "east" ? "west" : "east",
-    topic: prefix + topic,
-    targetTopic: `${keepsNames(setup) ? "" : `${source}.`}${prefix}${topic}`,
+    topic,
+    targetTopic: keepsNames(setup) ? topic : `${source}.${topic}`,
     turns: 0
   })
   return [
@@ -197,27 +197,27 @@ export const listRoutes = (setup: Setup, prefix: string): ReadonlyArray<Route> =
 export const findWorkersKind = (setup: Pick<Setup, "site">): Group["kind"] =>
   readSite(setup).applications.includes("share") ? "share" : "consumer"
 
-export const listGroups = (setup: Setup, prefix: string): ReadonlyArray<Group> => [
-  { name: `${prefix}billing`, kind: "consumer" },
-  { name: `${prefix}shipping`, kind: "consumer", readsAborted: true },
-  { name: `${prefix}workers`, kind: findWorkersKind(setup), readsAborted: true }
+export const listGroups = (setup: Setup): ReadonlyArray<Group> => [
+  { name: "billing", kind: "consumer" },
+  { name: "shipping", kind: "consumer", readsAborted: true },
+  { name: "workers", kind: findWorkersKind(setup), readsAborted: true }
 ]
 
 /** Without a known extension, the content shows whether it is YAML or MirrorMaker's. */
 export const FILE = "/etc/onceover/mirror.conf"
 
-const listFlows = (setup: Setup, settings: Settings, prefix: string): Config["flows"] => {
+const listFlows = (setup: Setup, settings: Settings): Config["flows"] => {
   const protocol = String(settings["group.protocol"] ?? "share")
   // A group has one protocol, so changing the protocol takes a new group. Two flows from one source need their own.
   const namesGroup = readSite(setup).file !== "minimal" || setup.layout === "two-flows" || protocol !== "share"
-  return [...Map.groupBy(listRoutes(setup, prefix), ({ flow }) => flow)].map(([name, routes], index) => ({
+  return [...Map.groupBy(listRoutes(setup), ({ flow }) => flow)].map(([name, routes], index) => ({
     name,
     source: routes[0]!.source,
     target: routes[0]!.target,
     topics: [
       ...routes.map(({ topic }) => topic),
-      ...setup.layout === "one-flow" ? [`${prefix}(${LIVE_TOPICS.join("|")})`] : [],
-      ...index === 0 && !isReversible(setup) ? [`${prefix}(${SITE_TOPICS})`] : []
+      ...setup.layout === "one-flow" ? [`(${LIVE_TOPICS.join("|")})`] : [],
+      ...index === 0 && !isReversible(setup) ? [`(${SITE_TOPICS})`] : []
     ],
     ...namesGroup && { "group.id": `onceover-${name}-${protocol}` },
     ...keepsNames(setup) ? { "replication.policy": "identity" } : {},
@@ -227,8 +227,8 @@ const listFlows = (setup: Setup, settings: Settings, prefix: string): Config["fl
   }))
 }
 
-export const renderFile = (setup: Setup, settings: Settings, { bootstrap, prefix }: Clusters, site: SharedSite) => {
+export const renderFile = (setup: Setup, settings: Settings, { bootstrap }: Clusters, site: SharedSite) => {
   const toCluster = (side: Side): Settings => ({ "bootstrap.servers": bootstrap[side], ...site.readLogin(side) })
   const clusters = { east: toCluster("east"), west: toCluster("west") }
-  return site.render({ clusters, ...setup.topSettings, flows: listFlows(setup, settings, prefix) })
+  return site.render({ clusters, ...setup.topSettings, flows: listFlows(setup, settings) })
 }

@@ -23,13 +23,13 @@ const whileStopped = Effect.fnUntraced(function*(world: World, work: Effect.Effe
 })
 
 export const makeThemeHost = (world: World): ThemeHost => ({
-  named: { pattern: `${world.clusters.prefix}(orders|payments)`, keep: ["value"], headers: [] },
+  named: { pattern: "(orders|payments)", keep: ["value"], headers: [] },
   files: world.files,
   nameCopy: (topic) => world.settings["replication.policy"] === undefined ? topic : `east.${topic}`,
   isAtHome: () => !world.hasMoved,
   // The oracles would not know the direction of a further topic after a reversal.
   takesTopics: !isReversible(world.setup),
-  deploy: Effect.sync(() => {
+  deploy: Effect.map(world.clusters.exchangeAcls, () => {
     world.configure(world.settings)
     for (const process of world.liveServices) process.signal("SIGHUP")
   }),

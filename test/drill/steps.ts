@@ -59,7 +59,7 @@ export interface CommandStep extends TopicChoice {
   readonly line: string
   readonly namesFlow?: boolean
   readonly namesTopic?: boolean
-  /** The value of `--group`, without the run's prefix. */
+  /** The value of `--group`. */
   readonly group?: string
   /** The operator stops the clients first. */
   readonly stopsClients?: boolean

@@ -52,7 +52,7 @@ export class World extends Transcript implements Machine {
   readonly groups: ReadonlyArray<Group>
   readonly view: View
   readonly oracles: ReadonlyArray<Oracle>
-  readonly life: Life
+  readonly life = new Life()
   readonly site: SharedSite
   readonly standby = new Standby()
   readonly files = new Map<string, string>()
@@ -100,24 +100,29 @@ export class World extends Transcript implements Machine {
       .flatMap(([side, ms]) => listBrokers(clusters, side).map((address) => [address, ms] as const))
     this.network = new Network(this.elapsedMs, new Map(roundTrips))
     this.lateRequests = new LateRequests(this, clock)
-    this.life = new Life(clusters.prefix)
-    this.groups = listGroups(setup, clusters.prefix)
-    const routes = listRoutes(setup, clusters.prefix)
+    this.groups = listGroups(setup)
+    const routes = listRoutes(setup)
     const namesOn = (side: Side) => routes.map((route) => route.source === side ? route.topic : route.targetTopic)
     const groups = { east: setup.layout === "two-way" ? this.groups : [], west: this.groups }
     this.view = new View(clients, { east: namesOn("east"), west: namesOn("west") }, groups)
     const names = this.groups.map(({ name }) => name)
     this.oracles = routes.map((route) => new Oracle(route, this.view, setup.settings, names, (one) => this.fail(one)))
     for (const oracle of this.oracles) this.sides.set(oracle, oracle.route.source)
-    this.site = new SharedSite(readSite(setup), seed, clusters.embedded, makeThemeHost(this))
-    for (const route of routes) this.site.access?.addTopic(toSiteTopic(route))
+    const hasRecords = (side: Side, topic: string): boolean =>
+      this.oracles.flatMap(({ sources, targets }) => [...sources, ...targets])
+        .some((log) => log.side === side && log.topic === topic && log.end > log.start)
+    const siteClusters = clusters.embedded ?? { security: clusters.security, hasRecords }
+    this.site = new SharedSite(readSite(setup), seed, siteClusters, makeThemeHost(this))
+    for (const route of routes) this.site.access.addTopic(toSiteTopic(route))
     this.configure(setup.settings)
   }
 
   static open(setup: Setup, seed: number, clusters: Clusters) {
     return Effect.gen(function*() {
       const clients = { east: yield* openClient(clusters, "east"), west: yield* openClient(clusters, "west") }
-      return new World(setup, seed, clusters, clients, yield* Clock.Clock)
+      const world = new World(setup, seed, clusters, clients, yield* Clock.Clock)
+      yield* clusters.exchangeAcls
+      return world
     })
   }
 
@@ -298,6 +303,7 @@ export class World extends Transcript implements Machine {
     const statements = yield* readStatements(this)
     const changes = yield* this.view.refresh
     for (const oracle of this.oracles) judgeChanges(oracle, changes)
+    yield* this.clusters.exchangeAcls
     this.site.judge()
     yield* judgeStatements(this, statements)
     yield* judgeInstances(this, statements)

@@ -184,7 +184,7 @@ export class Site implements Machine {
     const [target, copy] = [this[findOtherSide(side)], this.#nameCopy(side, name)]
     this[side].createTopic(name, { partitions, settings: configs })
     const routed = this.scene.flows === "merged" ? MERGED : copy
-    this.shared.access!.addTopic({ home: side, name, copy: routed, isForeign: onTarget?.isInUse === true })
+    this.shared.access.addTopic({ home: side, name, copy: routed, isForeign: onTarget?.isInUse === true })
     this.#fill(side, topic)
     if (onTarget === undefined) return
     // Where the service rejects the configs, the topic has none.

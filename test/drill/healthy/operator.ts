@@ -68,7 +68,7 @@ export const writeFile = (site: HealthySite): void => {
   }
   const clusters = Object.fromEntries(SIDES.map((side) => [side, toCluster(side)]))
   files.set(FILE, site.shared.render({ ...first, clusters, flows: scene.hasOtherFlow ? [flow, OTHER_FLOW] : [flow] }))
-  site.shared.access!.grantUncopied()
+  site.shared.access.grantUncopied()
 }
 
 export const writeFirstFile = Effect.fnUntraced(function*(site: HealthySite) {

@@ -120,7 +120,7 @@ export class HealthySite extends Transcript implements Machine {
   /** Call it after a planned promotion, while `primary` is still the old one. */
   judgeAccess(): void {
     for (const name of this.topics.keys()) {
-      this.shared.access!.judgeMove(this.toSiteTopic(name), this.standby, "promote", true)
+      this.shared.access.judgeMove(this.toSiteTopic(name), this.standby, "promote", true)
     }
   }
 

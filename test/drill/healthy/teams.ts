@@ -184,8 +184,8 @@ export const createTopic = (site: HealthySite, shape: TopicShape): void => {
     site.cluster(role).createTopic(site.nameOn(role, name), { partitions, settings })
   }
   site.topics.set(name, shape)
-  site.shared.access!.addTopic({ ...site.toSiteTopic(name), home: site.primary })
-  if (site.files.has(FILE)) site.shared.access!.grantUncopied()
+  site.shared.access.addTopic({ ...site.toSiteTopic(name), home: site.primary })
+  if (site.files.has(FILE)) site.shared.access.grantUncopied()
   create("primary")
   if (appendTime === "standby" || appendTime === "both") create("standby")
   evolveSchema(site, name)

@@ -38,8 +38,8 @@ export class LiveTopic {
   hasCommitted = false
   wasRecreated = false
 
-  constructor(prefix: string, name: LiveTopicName) {
-    this.name = prefix + name
+  constructor(name: LiveTopicName) {
+    this.name = name
     this.isCompacted = name === "profiles"
   }
 
@@ -52,16 +52,12 @@ export class LiveTopic {
 }
 
 export class Life {
-  readonly topics: ReadonlyArray<LiveTopic>
+  readonly topics: ReadonlyArray<LiveTopic> = LIVE_TOPICS.map((name) => new LiveTopic(name))
   failovers = 0
   /** False between `promote` and `reverse`. */
   isProtected = true
   /** A user has changed a config of the share group on one cluster. */
   hasConfiguredGroup = false
-
-  constructor(prefix: string) {
-    this.topics = LIVE_TOPICS.map((name) => new LiveTopic(prefix, name))
-  }
 
   get primary(): Side {
     return this.failovers % 2 === 0 ? "east" : "west"

@@ -143,7 +143,7 @@ export const move = Effect.fnUntraced(function*(site: Site, { isForced, topic }:
   for (const application of moving) {
     if (promoted.includes(application.topic)) {
       const siteTopic = { home: "east", name: application.topic, copy: application.topic } as const
-      if (site.isOrdinary) site.shared.access!.judgeMove(siteTopic, to, "promote", isForced !== true)
+      if (site.isOrdinary) site.shared.access.judgeMove(siteTopic, to, "promote", isForced !== true)
       site.note(`the application of ${application.topic} moves to ${to}`)
       Object.assign(application, { cluster: to, isPromoted: true, isProtected: false, hasWritten: false })
       application.readBeforeOutage = isForced ? describeProgress(site, from, application.topic) : new Map()

@@ -79,7 +79,7 @@ export class Site extends Transcript {
         fail: (violation) => this.fail(violation)
       }
     )
-    for (const name of MIRRORED) this.shared.access!.addTopic({ home: "east", name, copy: name })
+    for (const name of MIRRORED) this.shared.access.addTopic({ home: "east", name, copy: name })
   }
 
   static open(scene: Scene, seed: number, pair: Omit<Site["embedded"], "north">) {

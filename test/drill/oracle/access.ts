@@ -20,5 +20,5 @@ export const judgeWriteAccess = (world: World, oracle: Oracle, command: Invocati
   const isPromoted = command.name === "promote" && oracle.is("promoted")
   if (!isResumed && !isPromoted) return
   const primary = isPromoted ? route.target : route.source
-  world.site.access?.judgeMove(toSiteTopic(route), primary, command.name, isPromoted && oracle.isSettled)
+  world.site.access.judgeMove(toSiteTopic(route), primary, command.name, isPromoted && oracle.isSettled)
 }

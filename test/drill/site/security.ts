@@ -22,8 +22,9 @@ const LOGINS: Readonly<Record<Value<"login">, ReadonlyArray<Login>>> = {
   "super-user": [{ user: "admin" }, { user: "admin-2" }]
 }
 
+export const USERS = Object.values(LOGINS).flatMap((logins) => logins.map(({ user }) => user))
 /** The drill's own clients are anonymous. */
-const SUPER_USERS = new Set(["ANONYMOUS", "IAM", ...LOGINS["super-user"].map(({ user }) => user)])
+export const SUPER_USERS = new Set(["ANONYMOUS", "IAM", ...LOGINS["super-user"].map(({ user }) => user)])
 const EVERYTHING = ["cluster kafka-cluster", "group *", "topic *", "transactional-id *"]
 
 export const countBrokers = (profiles: ReadonlyArray<ServiceProfile>, atLeast = 1): number =>

@@ -20,6 +20,12 @@ const NOTICE_MS = 8000
 
 export type SiteClusters = Readonly<Record<Side, Embedded & { readonly security: Security }>>
 
+/** The site's team does not work on real brokers, and nobody searches them for leaks. */
+export interface RealClusters {
+  readonly security: Readonly<Record<Side, Security>>
+  readonly hasRecords: (side: Side, topic: string) => boolean
+}
+
 /** What the site needs of a theme. */
 export interface ThemeHost {
   /** What a mask must let pass of the theme's own topics. */
@@ -42,27 +48,35 @@ export interface ThemeHost {
 
 export class SharedSite {
   readonly values: StoredSite
-  /** Null on real brokers, which have no authorizer. Nor does the site's team work there. */
-  readonly access: Access | null
+  readonly access: Access
   readonly #host: ThemeHost
   readonly #clusters: SiteClusters | undefined
+  readonly #security: RealClusters["security"]
+  readonly #hasRecords: RealClusters["hasRecords"]
   readonly #customers: Customers | undefined
   readonly #namedTopics = [CUSTOMERS]
   #flow: Settings = {}
   #secrets = 1
   #newTopics = 0
 
-  constructor(values: StoredSite, seed: number, clusters: SiteClusters | undefined, host: ThemeHost) {
+  constructor(values: StoredSite, seed: number, clusters: SiteClusters | RealClusters, host: ThemeHost) {
     this.values = values
     this.#host = host
-    this.#clusters = clusters
-    this.#customers = clusters && new Customers(values, clusters, new Dice(seed, "customers"))
-    const security = clusters && { east: clusters.east.security, west: clusters.west.security }
-    this.access = security === undefined ? null : new Access(values, security, host.fail)
+    if ("security" in clusters) {
+      this.#security = clusters.security
+      this.#hasRecords = clusters.hasRecords
+    } else {
+      this.#clusters = clusters
+      this.#customers = new Customers(values, clusters, new Dice(seed, "customers"))
+      this.#security = { east: clusters.east.security, west: clusters.west.security }
+      this.#hasRecords = (side, topic) =>
+        clusters[side].state.topics.get(topic)?.partitions.some(({ log }) => log.endOffset > log.startOffset) === true
+    }
+    this.access = new Access(values, this.#security, host.fail)
   }
 
   readLogin(side: Side): Settings {
-    return this.#clusters?.[side].security.login ?? {}
+    return this.#security[side].login
   }
 
   /** Writes the client.properties that `init` needs for one end, and returns its options for them. */
@@ -83,7 +97,7 @@ export class SharedSite {
       addTransforms(fitFlow(flow, this.values), this.values, named, makeHashSecret(this.#secrets))
     )
     this.#flow = flows[0]!
-    this.access?.noteFlow(this.#flow)
+    this.access.noteFlow(this.#flow)
     return renderConfig({ ...config, flows }, this.values)
   }
 
@@ -99,8 +113,8 @@ export class SharedSite {
 
   #createTopic(name: string, settings: Readonly<Record<string, string>> = {}): void {
     this.#host.note(`a team creates ${name} on east`)
-    this.access!.addTopic({ home: "east", name, copy: this.#host.nameCopy(name) })
-    if (this.#host.isCareful === true) this.access!.grantUncopied()
+    this.access.addTopic({ home: "east", name, copy: this.#host.nameCopy(name) })
+    if (this.#host.isCareful === true) this.access.grantUncopied()
     this.#clusters!.east.createTopic(name, { settings })
     this.#customers!.write(name, false)
   }
@@ -156,25 +170,25 @@ export class SharedSite {
   })
 
   readonly change = Effect.fnUntraced({ self: this }, function*(this: SharedSite, { what }: SiteStep) {
-    const [clusters, customers, host] = [this.#clusters, this.#customers, this.#host]
-    if (clusters === undefined || customers === undefined || (what !== "rotateLogin" && !host.isAtHome())) return
-    if (!host.takesTopics && what !== "rotateLogin" && what !== "rotateGrant") return
+    const [customers, host] = [this.#customers, this.#host]
+    if (what !== "rotateLogin" && !host.isAtHome()) return
+    if ((customers === undefined || !host.takesTopics) && what !== "rotateLogin" && what !== "rotateGrant") return
     host.note(`the site changes: ${what}`)
     switch (what) {
       case "rotateLogin":
-        for (const { security } of Object.values(clusters)) security.rotateLogin()
+        for (const security of Object.values(this.#security)) security.rotateLogin()
         return yield* host.deploy
       case "rotateGrant":
-        return this.access!.rotateGrant()
+        return this.access.rotateGrant()
       case "newTopic":
         return yield* this.#addTopic
       case "downtime":
         return yield* host.whileStopped!(this.#passDowntime)
       case "newField":
-        customers.addField()
+        customers!.addField()
         break
       case "newEventType":
-        customers.addEventType()
+        customers!.addEventType()
         break
       case "rotateSecret":
         yield* this.#rotateSecret
@@ -185,16 +199,13 @@ export class SharedSite {
   /** Call it whenever the theme judges the clusters. */
   judge(): void {
     const [clusters, { fail, isAtHome, nameCopy }] = [this.#clusters, this.#host]
-    if (clusters === undefined) return
     for (const side of ["east", "west"] as const) {
-      const leak = findStoredLeak(side, clusters[side])
-      if (leak !== null) fail(leak)
+      const leak = clusters && findStoredLeak(side, clusters[side])
+      if (leak) fail(leak)
     }
-    for (const violation of this.#customers!.judge(nameCopy(CUSTOMERS))) fail(violation)
-    this.access!.judgeCopies((side, topic) =>
-      clusters[side].state.topics.get(topic)?.partitions.some(({ log }) => log.endOffset > log.startOffset) === true
-    )
-    if (isAtHome()) this.access!.judgeHome()
+    for (const violation of this.#customers?.judge(nameCopy(CUSTOMERS)) ?? []) fail(violation)
+    this.access.judgeCopies(this.#hasRecords)
+    if (isAtHome()) this.access.judgeHome()
   }
 
   /** The number of deleted customers that the copy still has. */

@@ -29,7 +29,7 @@ const PILOT_FILE = "/etc/onceover/pilot.conf"
  */
 export const runPilot = Effect.fnUntraced(function*(world: World) {
   const { clients, clusters, oracles, setup } = world
-  world.configure(EDITS.deadLetters(world.settings, clusters.prefix))
+  world.configure(EDITS.deadLetters(world.settings))
   const settings = { ...world.settings, ...PILOT_LOOKUP, "sync.group.offsets.enabled": false, "failover.strict": false }
   world.files.set(PILOT_FILE, renderFile(setup, settings, clusters, world.site))
   for (const args of [["run", PILOT_FILE, "--until-caught-up"], ["retire", PILOT_FILE, "--yes"]]) {

@@ -104,10 +104,10 @@ const compareAcls = (world: World, oracle: Oracle): ReadonlyArray<Divergence> =>
   if (grant === undefined || !isCurrent(oracle, grant)) return []
   const { target, targetTopic } = oracle.route
   // Otherwise copies are neither deleted nor made in the opposite direction.
-  const syncsAll = world.site.access!.copiesAll
+  const syncsAll = world.site.access.copiesAll
   if (!syncsAll && oracle.route.turns % 2 === 1) return []
   const revoked = syncsAll ? grant.revoked : []
-  const mayRead = (user: string) => world.clusters.acls![target].allows(`${user} READ topic ${targetTopic}`)
+  const mayRead = (user: string) => world.clusters.security[target].acls.allows(`${user} READ topic ${targetTopic}`)
   return [
     ...mayRead(grant.user) ? [] : [{ rule: "an ACL is not copied", detail: grant.user }],
     ...revoked.filter(mayRead).map((user) => ({ rule: "an ACL is not revoked", detail: user }))
@@ -157,7 +157,7 @@ const judgeExits = (world: World): void => {
 export const judgeHealing = Effect.fnUntraced(function*(world: World, needsVerdict: boolean) {
   yield* world.observe
   // The verdict cannot recover while the failover check knows of no application on one cluster.
-  if (needsVerdict || world.hasMoved || world.setup.layout === "two-way") world.site.access?.grantUncopied()
+  if (needsVerdict || world.hasMoved || world.setup.layout === "two-way") world.site.access.grantUncopied()
   // A task that has died shows only when there is new work for it.
   for (const oracle of world.oracles.filter((one) => isSound(one))) {
     const log = oracle.sources[0]!

@@ -36,13 +36,13 @@ export const changeConfig = Effect.fnUntraced(function*(world: World, oracle: Or
 /** Lets a new user read the topic, in place of the previous one. */
 export const replaceGrant = (world: World, oracle: Oracle): void => {
   const { source, topic } = oracle.route
-  const [acls, change] = [world.clusters.acls?.[source], beginChange(oracle)]
-  if (acls === undefined || change === null || !world.site.access!.copiesAcls) return
+  const [security, change] = [world.clusters.security[source], beginChange(oracle)]
+  if (change === null || !world.site.access.copiesAcls) return
   const before = world.standby.grants.get(oracle)
   const revoked = before !== undefined && isCurrent(oracle, before) ? [...before.revoked, before.user] : []
   const user = `reader${world.next()}`
-  acls.remove(...revoked.map((name) => `ALLOW ${name} READ topic ${topic}`))
-  world.clusters.embedded![source].security.grant(`ALLOW ${user} READ topic ${topic}`)
+  security.acls.remove(...revoked.map((name) => `ALLOW ${name} READ topic ${topic}`))
+  security.grant(`ALLOW ${user} READ topic ${topic}`)
   world.note([`allow ${user} to read ${topic} on ${source}`, ...revoked.slice(-1)].join(", and revoke "))
   world.standby.grants.set(oracle, { ...change, user, revoked })
 }
