@@ -3,6 +3,7 @@ import { Clock, Effect, Schedule } from "effect"
 import { type BatchView, splitBatches } from "../../src/kafka/wire/batch/recordBatch.ts"
 import { decodeRecords, type RecordHeader } from "../../src/kafka/wire/batch/records.ts"
 import { visibleBatches } from "../../src/kafka/group/fetch/readCommitted.ts"
+import type { makeBrokerPool } from "../../src/kafka/wire/client/brokerPool.ts"
 import { clusterOn } from "../../src/kafka/wire/client/clusterClient.ts"
 import type { Cluster, Destination } from "../../src/kafka/wire/cluster.ts"
 import { addPartitionsToTxn } from "../../src/kafka/wire/messages/addPartitionsToTxn.ts"
@@ -384,9 +385,13 @@ export class Client {
   }
 }
 
-export const openClient = Effect.fnUntraced(function*(clusters: Reachable, side: string) {
-  const bootstrap = clusters.bootstrapWithoutLogin ?? clusters.bootstrap
-  const settings = { "bootstrap.servers": bootstrap[side]!, "client.id": CLIENT_ID }
+export const connect = Effect.fnUntraced(function*(side: string, bootstrap: string, openPool: typeof makeBrokerPool) {
+  const settings = { "bootstrap.servers": bootstrap, "client.id": CLIENT_ID }
   const config = yield* parseClientConfig(settings)
-  return new Client(clusterOn(side, config, yield* clusters.openPool(side)(config, parseSecurity(settings))))
+  return clusterOn(side, config, yield* openPool(config, parseSecurity(settings)))
 }, Effect.orDie)
+
+export const openClient = (clusters: Reachable, side: string) => {
+  const bootstrap = clusters.bootstrapWithoutLogin ?? clusters.bootstrap
+  return Effect.map(connect(side, bootstrap[side]!, clusters.openPool(side)), (cluster) => new Client(cluster))
+}

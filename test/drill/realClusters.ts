@@ -1,7 +1,6 @@
 /** The stage for `--kafka=real`: Kafka's own brokers, with the versions, the authorizer and the logins of a site. */
 import { Effect, Semaphore } from "effect"
 import { makeBrokerPool } from "../../src/kafka/wire/client/brokerPool.ts"
-import { makeCluster } from "../../src/kafka/wire/client/clusterClient.ts"
 import { createAcls } from "../../src/kafka/wire/messages/createAcls.ts"
 import { deleteAcls } from "../../src/kafka/wire/messages/deleteAcls.ts"
 import { describeAcls } from "../../src/kafka/wire/messages/describeAcls.ts"
@@ -11,7 +10,8 @@ import { makeEmbedded } from "../kit/embedded/embedded.ts"
 import { cluster, type ClusterOptions, type KafkaCluster } from "../kit/kafka.ts"
 import { awaitApplied } from "../kit/metadataLog.ts"
 import { versions } from "../kit/paths.ts"
-import { CLIENT_ID, type Clusters, type Side, type Stage } from "./clusters.ts"
+import { connect } from "./client.ts"
+import type { Clusters, Side, Stage } from "./clusters.ts"
 import { PASSWORD } from "./site/leaks.ts"
 import { Security, SUPER_USERS, USERS } from "./site/security.ts"
 import { readSite, type StoredSite } from "./site/table.ts"
@@ -46,7 +46,7 @@ const subtract = (acls: ReadonlyMap<string, Acl>, others: ReadonlyMap<string, Ac
  * brokers, and then takes over those that onceover has made there.
  */
 const makeAclExchange = Effect.fnUntraced(function*(kafka: KafkaCluster, stored: Map<string, Acl>) {
-  const admin = yield* makeCluster(kafka.name, { "bootstrap.servers": kafka.bootstrap, "client.id": CLIENT_ID })
+  const admin = yield* connect(kafka.name, kafka.bootstrap, makeBrokerPool)
   let known = new Map<string, Acl>()
   const send = Effect.gen(function*() {
     const [added, removed] = [subtract(stored, known), subtract(known, stored)]
@@ -65,7 +65,7 @@ const makeAclExchange = Effect.fnUntraced(function*(kafka: KafkaCluster, stored:
     known = listed
   })
   return Semaphore.makeUnsafe(1).withPermit(Effect.orDie(Effect.andThen(send, receive)))
-}, Effect.orDie)
+})
 
 const toBrokerOptions = ({ acls, hasAuthorizer }: Security): Partial<ClusterOptions> => {
   const passwords = USERS.map((user) => `user_${user}="${PASSWORD}"`).join(" ")
