@@ -27,6 +27,7 @@ import { code } from "../kit/embedded/model/codes.ts"
 import { assignCooperatively, decodeAssignment, encodeSubscription } from "./classicAssignor.ts"
 
 const RETRY_MS = 500
+const LOGIN_KEYS = ["security.protocol", "sasl.mechanism", "sasl.username", "sasl.password"]
 const FENCED: ReadonlySet<number> = new Set([code.UNKNOWN_MEMBER_ID, code.ILLEGAL_GENERATION])
 
 class ClassicMember {
@@ -241,9 +242,12 @@ class ClassicMember {
 
 export const classicMembership = (config: ClassicOptions): MakeMembership =>
   Effect.fnUntraced(function*(options, handlers) {
+    const { conf } = config
+    const login = "sasl.username" in conf ? LOGIN_KEYS.map((key) => [key, String(conf[key])]) : []
     const settings = {
-      "bootstrap.servers": String(config.conf["bootstrap.servers"]),
-      "client.id": String(config.conf["client.id"] ?? "onceover")
+      "bootstrap.servers": String(conf["bootstrap.servers"]),
+      "client.id": String(conf["client.id"] ?? "onceover"),
+      ...Object.fromEntries(login)
     }
     const member = new ClassicMember(yield* Effect.orDie(makeCluster("member", settings)), config, options, handlers)
     yield* Effect.addFinalizer(() => member.leave)
