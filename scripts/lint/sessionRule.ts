@@ -36,7 +36,8 @@ const ALLOWED_EFFECTS: ReadonlySet<string> = new Set([
   "readTargetLogs",
   "reportUnknownTopics",
   "reportUnlisted",
-  "watchOtherWriters"
+  "watchOtherWriters",
+  "whyAclsAreFixed"
 ])
 
 /** A function with such a name acquires a part of a flow, even if it only calls another one. */

@@ -270,7 +270,11 @@ export const THEMES: Readonly<Record<string, Theme>> = {
 const IN_EVERY_THEME: Needs = {
   only: { target: allBut("target", "event-hubs", "msk-serverless") },
   always: ["member", "assigns"],
-  restrictedWith: [{ access: ["open-target"] }, { target: ["msk-scram"] }],
+  restrictedWith: [
+    { access: ["open-target"] },
+    { target: ["msk-scram"] },
+    { access: ["none", "open", "iam"], target: ["confluent-cloud", "aiven", "redpanda"] }
+  ],
   never: [{ applications: ["share"], target: WITHOUT_SHARE_GROUPS }]
 }
 

@@ -22,7 +22,7 @@ import {
 } from "../session/preview/checkFailback.ts"
 import { inStep } from "../progress.ts"
 import { checkMarkerClients } from "../session/preview/checkClients.ts"
-import { whyAclsAreFixed } from "../session/preview/checkFixedAcls.ts"
+import { whyAclsAreFixed } from "../../sync/acls/fixedAcls.ts"
 import { type FilePart, type Line, NO_PART } from "./firstFile.ts"
 import { offsetModeOf } from "../../config/offsetMode.ts"
 import type { BindingChoice } from "../../txn/binding.ts"

@@ -11,6 +11,7 @@ import { AclError, awaitAcls, type ChangedAcls, changeAcls, isRejected } from ".
 import type { AclLog } from "./aclState.ts"
 import { AclIndex } from "./authorizer.ts"
 import { isLimitedBy } from "./denies.ts"
+import { whyAclsAreFixed } from "./fixedAcls.ts"
 import type { FlowSide } from "./identity.ts"
 import { forgetBlock, recordBlock } from "./writeBlocks.ts"
 import { trackRequest } from "../../flow/control/unansweredRequests.ts"
@@ -88,7 +89,10 @@ const applyStep = Effect.fnUntraced(function*(site: AclSite, { acls, action, rol
     return yield* new AclError({ what: `write blocks are not created, because they cannot be recorded: ${problem}` })
   }
   const errors = yield* send("CreateAcls")
-  yield* forget([...errors].flatMap(([acl, error]) => isRejected(error) ? [acl] : []))
+  const rejected = [...errors].flatMap(([acl, error]) => isRejected(error) ? [acl] : [])
+  // An authorizer that only lists ACLs fails a creation with an error that leaves its outcome open.
+  const areFixed = rejected.length < errors.size && (yield* whyAclsAreFixed(cluster)) !== null
+  yield* forget(areFixed ? [...errors.keys()] : rejected)
   return errors
 })
 

@@ -75,6 +75,7 @@ export class Site extends Transcript {
         nameCopy: (topic) => topic,
         isAtHome: () => !this.hasLeftHome,
         deploy: Effect.suspend(() => deployLogins(this)),
+        administer: (change) => this.change(change),
         note: (text) => this.note(text),
         fail: (violation) => this.fail(violation)
       }

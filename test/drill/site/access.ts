@@ -97,15 +97,19 @@ export class Access {
   /** The owners grant on the other cluster what the file does not copy, as they must before a move. */
   grantUncopied(): void {
     this.#hasGranted = true
-    // On an open cluster, no flow creates a group's first ACL, and nothing shows who uses a group that has none.
+    // Where a group needs no ACL, no flow creates its first one, and nothing shows who uses it.
     const clusters = Object.values(this.#security)
-    if (this.#has("restricted") && clusters.some(({ acls, decidesByAcls }) => decidesByAcls && acls.isOpenByDefault)) {
+    if (this.#has("restricted") && clusters.some(({ acls, decidesByAcls }) => !decidesByAcls || acls.isOpenByDefault)) {
       for (const cluster of clusters) cluster.grant("ALLOW billing READ group *")
     }
     for (const { copy, home } of this.#topics.values()) {
       const side = findOtherSide(home)
       const isCopied = (acl: string): boolean => acl.includes("READ topic") ? this.copiesAcls : this.copiesAll
       for (const acl of this.#listGrants(copy).filter((one) => !isCopied(one))) this.#byHand.set(acl, side)
+      // The flow would narrow this application's wildcard to the copy.
+      if (this.#has("wide") && this.#security[side].isReadOnly) {
+        this.#byHand.set(`ALLOW connect READ topic ${copy}`, side)
+      }
     }
     for (const [acl, side] of this.#byHand) this.#security[side].grant(acl)
   }

@@ -42,6 +42,8 @@ export interface ThemeHost {
   readonly deploy: Effect.Effect<unknown>
   /** Runs `work` while no process runs. A theme that lacks this draws no step that needs it. */
   readonly whileStopped?: (work: Effect.Effect<unknown>) => Effect.Effect<unknown>
+  /** Makes an administrator's change, for a theme that must tell it from one of onceover's. */
+  readonly administer?: (change: () => void) => void
   readonly note: (text: string) => void
   readonly fail: (violation: Violation) => void
 }
@@ -163,6 +165,14 @@ export class SharedSite {
     }))
   })
 
+  readonly #rotateLogin = Effect.suspend(() => {
+    const { administer = (change) => change(), deploy } = this.#host
+    administer(() => {
+      for (const security of Object.values(this.#security)) security.rotateLogin()
+    })
+    return deploy
+  })
+
   readonly #passDowntime = Effect.gen({ self: this }, function*() {
     this.#writeCustomers()
     yield* Effect.sleep(2 * TOMBSTONE_MS)
@@ -176,8 +186,7 @@ export class SharedSite {
     host.note(`the site changes: ${what}`)
     switch (what) {
       case "rotateLogin":
-        for (const security of Object.values(this.#security)) security.rotateLogin()
-        return yield* host.deploy
+        return yield* this.#rotateLogin
       case "rotateGrant":
         return this.access.rotateGrant()
       case "newTopic":

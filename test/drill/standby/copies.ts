@@ -30,7 +30,9 @@ const PILOT_FILE = "/etc/onceover/pilot.conf"
 export const runPilot = Effect.fnUntraced(function*(world: World) {
   const { clients, clusters, oracles, setup } = world
   world.configure(EDITS.deadLetters(world.settings))
-  const settings = { ...world.settings, ...PILOT_LOOKUP, "sync.group.offsets.enabled": false, "failover.strict": false }
+  // `retire` would leave the write blocks for the operator to remove.
+  const noStandby = { "sync.group.offsets.enabled": false, "failover.strict": false, "standby.read.only": false }
+  const settings = { ...world.settings, ...PILOT_LOOKUP, ...noStandby }
   world.files.set(PILOT_FILE, renderFile(setup, settings, clusters, world.site))
   for (const args of [["run", PILOT_FILE, "--until-caught-up"], ["retire", PILOT_FILE, "--yes"]]) {
     const process = new Process(world, "pilot", args)

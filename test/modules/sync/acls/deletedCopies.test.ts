@@ -8,6 +8,7 @@ import { readFindings } from "../../../../src/commands/readiness.ts"
 import { CLUSTER_AUTHORIZATION_FAILED } from "../../../../src/kafka/wire/protocol/errorCodes.ts"
 import type { Plain } from "../../../kit/configFile.ts"
 import { parseAcl } from "../../../kit/embedded/acls.ts"
+import { applyProfiles } from "../../../kit/embedded/serviceProfile.ts"
 import { makeAccessWorld, runAclCommand } from "./accessWorld.ts"
 import { itVirtual } from "../../../kit/virtualTime.ts"
 import { RestoredAclsRecord } from "../../../../src/flow/state/acls.ts"
@@ -36,6 +37,16 @@ const makeWorld = Effect.fnUntraced(function*(flow: Plain = ALL) {
   )
   return { ...world, force, whyNotReady, listMissing: () => ACLS.filter((acl) => !west.has(acl)) }
 })
+
+itVirtual("a target that takes no change of ACLs is not said to have lost copies", () =>
+  Effect.gen(function*() {
+    const { assess, clusters, sync, west } = yield* makeAccessWorld({}, READS)
+    applyProfiles(clusters.west, [{ acls: { isReadOnly: true } }], west)
+    yield* clusters.runAs({}, { untilCaughtUp: true })
+    assert.isNotEmpty((yield* sync()).problems)
+    const codes = (yield* assess()).map(({ code }) => code)
+    assert.notInclude(codes, "acl-copy-deleted")
+  }))
 
 describe("a flow is not ready", () => {
   itVirtual("while a copy is missing in the default mode, whose sync does not stall", () =>

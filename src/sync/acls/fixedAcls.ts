@@ -1,11 +1,11 @@
 /** Finds an authorizer that only lists ACLs, which are managed with a service's own tools. */
 import { Effect } from "effect"
-import type { Cluster } from "../../../kafka/wire/cluster.ts"
-import { isDenied } from "../../../kafka/wire/denied.ts"
-import { isRetriable } from "../../../kafka/wire/retry.ts"
-import { ANY_PRINCIPAL, DESCRIBE, makeTopicAllow } from "../../../sync/acls/acl.ts"
-import { changeAcls } from "../../../sync/acls/aclRequests.ts"
-import { PROBE_PREFIX } from "../../../sync/acls/principalProbe.ts"
+import type { Cluster } from "../../kafka/wire/cluster.ts"
+import { isDenied } from "../../kafka/wire/denied.ts"
+import { isRetriable } from "../../kafka/wire/retry.ts"
+import { ANY_PRINCIPAL, DESCRIBE, makeTopicAllow } from "./acl.ts"
+import { changeAcls } from "./aclRequests.ts"
+import { PROBE_PREFIX } from "./principalProbe.ts"
 
 /**
  * Why the cluster takes no change of ACLs from any client, or null. ACL requests have no validation, so this deletes an ACL that does
