@@ -9,6 +9,7 @@ import { toTopicState } from "../flow/state/topicStates.ts"
 import { RestartRequested } from "../flow/errors.ts"
 import { TOPIC_STATES, type TopicState } from "../metrics/status.ts"
 import { listSourcePartitions, type MirroredTopic } from "../topics/selectTopics.ts"
+import { makeStoppedHeartbeatFilter } from "../topics/stoppedHeartbeats.ts"
 import { subtract } from "../util/offsetRanges.ts"
 import { listFirst } from "../util/text.ts"
 import type { LaneSourceError } from "./laneSource.ts"
@@ -97,9 +98,9 @@ const STATE_TEXT: Readonly<Record<TopicState, string>> = {
 
 /** Reports each change of state, and subscribes the running lanes to resumed topics. Ends only by failing. */
 export const watchTopicStates = Effect.gen(function*() {
-  const { log, metrics, state } = yield* Flow
+  const { flow, log, metrics, state } = yield* Flow
   const restartForReplay = yield* makeReplayRestart
-  const { follower } = yield* Control
+  const { controlLog, follower } = yield* Control
   const { topics } = yield* Topics
   const { checkGaps } = yield* GapCheck
   const updates = yield* FiberSet.make<void, LaneSourceError>()
@@ -113,7 +114,10 @@ export const watchTopicStates = Effect.gen(function*() {
     const { commands } = follower
     for (const at of listContinued(earlierCommands, commands, topics.list)) state.markContinued(at, wallMs)
     earlierCommands = commands
-    const now = new Map(topics.names.map((topic) => [topic, toTopicState(commands.stateOf(topic))]))
+    // The list of topics loses these only at the next refresh.
+    const isSetAside = makeStoppedHeartbeatFilter(flow, controlLog.cached())
+    const reported = topics.names.filter((topic) => !isSetAside(topic))
+    const now = new Map(reported.map((topic) => [topic, toTopicState(commands.stateOf(topic))]))
     state.topicStates = now
     state.isPausedByDefault = commands.defaultState === "paused"
     metrics.topicStates([...now].map(([topic, topicState]) => ({ topic: topics.targetOf(topic), state: topicState })))

@@ -11,7 +11,7 @@ import { AclError, awaitAcls, type ChangedAcls, changeAcls, isRejected } from ".
 import type { AclLog } from "./aclState.ts"
 import { AclIndex } from "./authorizer.ts"
 import { isLimitedBy } from "./denies.ts"
-import { whyAclsAreFixed } from "./fixedAcls.ts"
+import { describeFixedAcls, whyAclsAreFixed } from "./fixedAcls.ts"
 import type { FlowSide } from "./identity.ts"
 import { forgetBlock, recordBlock } from "./writeBlocks.ts"
 import { trackRequest } from "../../flow/control/unansweredRequests.ts"
@@ -93,7 +93,7 @@ const applyStep = Effect.fnUntraced(function*(site: AclSite, { acls, action, rol
   // An authorizer that only lists ACLs fails a creation with an error that leaves its outcome open.
   const areFixed = rejected.length < errors.size && (yield* whyAclsAreFixed(cluster)) !== null
   yield* forget(areFixed ? [...errors.keys()] : rejected)
-  return errors
+  return areFixed ? new Map(errors.keys().map((acl) => [acl, { message: describeFixedAcls(cluster) }])) : errors
 })
 
 /** Whether the change would widen access that an earlier, failed change should have limited first, or end access that it should have kept. */
@@ -103,13 +103,13 @@ const mustWait = (failed: AclIndex, action: AclStep["action"], acl: Acl): boolea
     return isDeny(acl) || aclKey(moveAcl(other, acl)) === aclKey(acl)
   })
 
-/** Returns what was changed, and one message for each ACL that the cluster rejected. */
+/** Returns what was changed, and why the cluster rejected the other ACLs. */
 export const applySteps = Effect.fnUntraced(function*(site: AclSite, steps: ReadonlyArray<AclStep>) {
   const failed = new AclIndex([])
   /** Any other ACL on these resources would lock the mirror out. */
   const withoutMirror = new AclIndex([])
   const done: Array<AclStep> = []
-  const problems: Array<string> = []
+  const problems = new Set<string>()
   for (const step of steps) {
     const unproven = site.isUnproven === true ? listAclsToProve(step) : []
     if (step.role === "mirror") { for (const acl of unproven) withoutMirror.add(acl) }
@@ -122,11 +122,11 @@ export const applySteps = Effect.fnUntraced(function*(site: AclSite, steps: Read
     for (const [acl, { message }] of errors) {
       failed.add(acl)
       if (step.role === "mirror") withoutMirror.add(acl)
-      problems.push(message)
+      problems.add(message)
     }
     done.push({ ...step, acls: acls.filter((acl) => !errors.has(acl)) })
   }
-  return { done, problems }
+  return { done, problems: [...problems] }
 })
 
 export const listChangedAcls = (steps: ReadonlyArray<AclStep>): ChangedAcls => ({

@@ -16,3 +16,7 @@ export const whyAclsAreFixed = Effect.fnUntraced(function*(admin: Cluster) {
   const [error] = (yield* changeAcls(admin, "DeleteAcls", [absent])).values()
   return error === undefined || isDenied(error) || isRetriable(error) ? null : error.message
 }, Effect.catchTag("UnsupportedError", ({ message }) => Effect.succeed(message)))
+
+export const describeFixedAcls = ({ name }: Cluster): string =>
+  `"${name}" takes no change of ACLs from a Kafka client. Grant the applications their access with the service's own tools, ` +
+  "set sync.topic.acls.enabled: false, and remove sync.acls and standby.read.only if the flow has them"
