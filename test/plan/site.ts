@@ -134,6 +134,7 @@ export class Site implements Machine {
       { east, west },
       {
         named: { pattern: `orders|prices|${SECOND_TOPIC.name}|${MERGED}`, keep: ["id"], headers: [], hashed: [] },
+        neverMoves: true,
         takesTopics: true,
         files: this.files,
         nameCopy: (topic) => this.#nameCopy("east", topic),

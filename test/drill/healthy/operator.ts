@@ -186,7 +186,9 @@ const judgeRereads = (site: HealthySite, command: Process): void => {
 
 /** Runs `promote` to its end. The clients stop when it asks for that. */
 const runPromote = Effect.fnUntraced(function*(site: HealthySite, ...flags: ReadonlyArray<string>) {
-  const command = yield* startCommand(site, "promote", FILE, "--to", site.standby, "--wait", "10m", "--json", ...flags)
+  const vouched = site.shared.access.areClientsUnknown(site.primary) ? ["--allow", "clients-unknown"] : []
+  const options = ["--to", site.standby, "--wait", "10m", "--json", ...vouched, ...flags]
+  const command = yield* startCommand(site, "promote", FILE, ...options)
   const isWaiting = () => command.lines.some((line) => line.includes("waiting for the clients"))
   yield* expect(site, "the prompt of promote", () => isWaiting() || command.code !== null)
   if (command.code === null && site.isProtected) {

@@ -84,6 +84,7 @@ export class HealthySite extends Transcript implements Machine {
       takesTopics: !("topics" in scene.settings),
       files: this.files,
       nameCopy: (topic) => nameCopy(scene, topic),
+      isRouted: scene.naming === "router",
       isAtHome: () => !this.hasMoved,
       deploy: Effect.suspend(() => deploy(this)),
       note: (text) => this.note(text),
@@ -114,7 +115,7 @@ export class HealthySite extends Transcript implements Machine {
   }
 
   toSiteTopic(name: string): SiteTopic {
-    return { home: "east", name, copy: nameCopy(this.scene, name) }
+    return { home: "east", name, copy: nameCopy(this.scene, name), isRouted: this.scene.naming === "router" }
   }
 
   /** Call it after a planned promotion, while `primary` is still the old one. */

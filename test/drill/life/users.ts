@@ -147,7 +147,7 @@ const CHANGES: Readonly<Record<ChangeName, (subject: Subject) => Effect.Effect<s
 const createTopic = Effect.fnUntraced(function*(world: World, client: Client, topic: LiveTopic) {
   const configs = topic.isCompacted ? COMPACTED : {}
   world.note(`create ${topic.name} on ${world.life.primary}`)
-  world.site.access.addTopic({ home: world.life.primary, name: topic.name, copy: topic.name })
+  world.site.addTopic(topic.name, world.life.primary)
   yield* world.clusters.exchangeAcls
   yield* client.createTopic(topic.name, 1, configs)
   while ((yield* client.describeTopics([topic.name])).length === 0) yield* Effect.sleep(50)

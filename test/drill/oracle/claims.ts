@@ -123,8 +123,7 @@ const EVIDENCE: Partial<Record<FindingCode, (oracle: Oracle, claim: Claim) => bo
     listPurgedUnread(oracle, name, hasMovedGroups(command)).length > 0,
   "group-reads-aborted": ({ targets }, { command, name }) =>
     targets.some((log) => log.sliceAborted(hasMovedGroups(command) ? log.committed.get(name) : 0).length > 0),
-  "clients-unknown": (_, { direction, world: { clusters: { security } } }) =>
-    !security[direction.source].decidesByAcls && security[direction.target].decidesByAcls,
+  "clients-unknown": (_, { direction, world }) => world.site.access.areClientsUnknown(direction.source),
   // No history has such a client, or that many records.
   "client-reads-markers": () => false,
   "share-group-stalls": () => false,

@@ -13,6 +13,8 @@ export interface SiteTopic {
   readonly copy: string
   /** Another team uses the topic of that name, and decides who may read it. */
   readonly isForeign?: boolean
+  /** A transform names the copy, so the flow copies no ACL to it. */
+  readonly isRouted?: boolean
 }
 
 const WIDE_ACLS = ["cluster kafka-cluster", "group *", "topic *"].map((resource) => `ALLOW connect ALL ${resource}`)
@@ -68,7 +70,7 @@ export class Access {
     const cluster = this.#security[home]
     this.#topics.set(`${home} ${name}`, topic)
     const hasIntern = this.#has("restricted") && home === "east" && managesAcls(this.#site) &&
-      !cluster.acls.isOpenByDefault && !cluster.isService
+      topic.isRouted !== true && !cluster.acls.isOpenByDefault && !cluster.isService
     for (const acl of [...this.#listGrants(name), ...hasIntern ? INTERN_ACLS : []]) cluster.grant(acl)
     // On east, the intern's own ACL covers the copies of west's topics.
     const others = topic.isForeign === true ? [] : ["outsider", ...home === "east" ? ["intern"] : []]
@@ -94,6 +96,11 @@ export class Access {
     return this.copiesAcls && this.#flow["sync.acls"] === "all"
   }
 
+  /** Nothing shows who the primary's clients are, and the standby needs ACLs for them. Only the operator can vouch for those. */
+  areClientsUnknown(primary: Side): boolean {
+    return !this.#security[primary].decidesByAcls && this.#security[findOtherSide(primary)].decidesByAcls
+  }
+
   /** The owners grant on the other cluster what the file does not copy, as they must before a move. */
   grantUncopied(): void {
     this.#hasGranted = true
@@ -102,14 +109,11 @@ export class Access {
     if (this.#has("restricted") && clusters.some(({ acls, decidesByAcls }) => !decidesByAcls || acls.isOpenByDefault)) {
       for (const cluster of clusters) cluster.grant("ALLOW billing READ group *")
     }
-    for (const { copy, home } of this.#topics.values()) {
+    for (const { copy, home, isRouted = false } of this.#topics.values()) {
       const side = findOtherSide(home)
-      const isCopied = (acl: string): boolean => acl.includes("READ topic") ? this.copiesAcls : this.copiesAll
+      const isCopied = (acl: string): boolean =>
+        !isRouted && (acl.includes("READ topic") ? this.copiesAcls : this.copiesAll)
       for (const acl of this.#listGrants(copy).filter((one) => !isCopied(one))) this.#byHand.set(acl, side)
-      // The flow would narrow this application's wildcard to the copy.
-      if (this.#has("wide") && this.#security[side].isReadOnly) {
-        this.#byHand.set(`ALLOW connect READ topic ${copy}`, side)
-      }
     }
     for (const [acl, side] of this.#byHand) this.#security[side].grant(acl)
   }

@@ -105,7 +105,9 @@ export class Customers {
       return field === "country" ? "NL" : this.#hide(field)
     }
     const payload = Object.fromEntries(fields.map((one) => [one.field, toValue(one)]))
-    return JSON.stringify({ schema: { type: "struct", fields }, payload })
+    // A theme's own MaskJson holds back a topic in which it would hide nothing.
+    const forThemes = isMasked(this.#site) ? {} : { secret: "s" }
+    return JSON.stringify({ schema: { type: "struct", fields }, payload, ...forThemes })
   }
 
   /** Writes each customer or, with `deletes`, changes some and deletes others. */

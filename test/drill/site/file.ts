@@ -16,6 +16,12 @@ export const fitFlow = (flow: Settings, site: StoredSite): Settings =>
     ...findProfile(site, "west")?.topics?.replicationFactors ? ["errors.deadletterqueue.topic.replication.factor"] : []
   ].reduce(without, flow)
 
+/** `init` writes this setting for a target that takes no change of ACLs, and `promote` advises it there. */
+export const fitFixedAcls = (flow: Settings, site: StoredSite): Settings =>
+  findProfile(site, "west")?.acls?.isReadOnly === true
+    ? { ...["sync.acls", "standby.read.only"].reduce(without, flow), "sync.topic.acls.enabled": false }
+    : flow
+
 export const toProperties = (settings: Settings, prefix = ""): string =>
   Object.entries(settings).map(([key, value]): string => {
     if (value === undefined) return ""

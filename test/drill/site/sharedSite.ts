@@ -8,7 +8,7 @@ import type { Violation } from "../oracle/violation.ts"
 import { type Settings, without } from "../setup.ts"
 import { Access } from "./access.ts"
 import { CUSTOMERS, Customers, NAMED_CUSTOMERS, TOMBSTONE_MS } from "./customers.ts"
-import { type Config, fitFlow, renderConfig, toProperties } from "./file.ts"
+import { type Config, fitFixedAcls, fitFlow, renderConfig, toProperties } from "./file.ts"
 import { findStoredLeak, makeHashSecret } from "./leaks.ts"
 import type { Security } from "./security.ts"
 import type { SiteStep } from "./steps.ts"
@@ -32,10 +32,14 @@ export interface ThemeHost {
   readonly named: NamedTopics
   /** The operator adds a new topic to the mask before its team creates it. */
   readonly isCareful?: boolean
+  /** No application moves, so the file may have settings that only a failover would object to. */
+  readonly neverMoves?: boolean
   /** The flow selects the topics of the site's team. */
   readonly takesTopics: boolean
   readonly files: Map<string, string>
   readonly nameCopy: (topic: string) => string
+  /** A transform names the copies. */
+  readonly isRouted?: boolean
   /** No command has begun to move or pause a topic, so the site's team may work on east. */
   readonly isAtHome: () => boolean
   /** Writes the file again, and has the processes read it. */
@@ -95,11 +99,12 @@ export class SharedSite {
   /** Returns the text of a theme's file. `config` has the logins, and lacks the site's transforms. */
   render(config: Config): string {
     const named = [this.#host.named, { ...NAMED_CUSTOMERS, pattern: this.#namedTopics.join("|") }]
-    const flows = config.flows.map((flow) =>
-      addTransforms(fitFlow(flow, this.values), this.values, named, makeHashSecret(this.#secrets))
-    )
+    const flows = config.flows
+      .map((flow) => this.#host.neverMoves === true ? flow : fitFixedAcls(flow, this.values))
+      .map((flow) => addTransforms(fitFlow(flow, this.values), this.values, named, makeHashSecret(this.#secrets)))
     this.#flow = flows[0]!
     this.access.noteFlow(this.#flow)
+    this.#grantReaders()
     return renderConfig({ ...config, flows }, this.values)
   }
 
@@ -113,9 +118,21 @@ export class SharedSite {
     return isMasked(this.values) && ordering !== "none" && (guarantee === undefined || protocol === "consumer")
   }
 
+  /** A standby is not ready before its readers have access, so their owners grant it at once if the flow does not. */
+  #grantReaders(): void {
+    if (this.#host.neverMoves !== true && !this.access.copiesAcls) this.access.grantUncopied()
+  }
+
+  /** Gives the applications their grants for a new topic. */
+  addTopic(name: string, home: Side = "east"): void {
+    const { isRouted = false, nameCopy } = this.#host
+    this.access.addTopic({ home, name, copy: nameCopy(name), isRouted })
+    this.#grantReaders()
+  }
+
   #createTopic(name: string, settings: Readonly<Record<string, string>> = {}): void {
     this.#host.note(`a team creates ${name} on east`)
-    this.access.addTopic({ home: "east", name, copy: this.#host.nameCopy(name) })
+    this.addTopic(name)
     if (this.#host.isCareful === true) this.access.grantUncopied()
     this.#clusters!.east.createTopic(name, { settings })
     this.#customers!.write(name, false)

@@ -43,9 +43,11 @@ itVirtual("a target that takes no change of ACLs is not said to have lost copies
     const { assess, clusters, sync, west } = yield* makeAccessWorld({}, READS)
     applyProfiles(clusters.west, [{ acls: { isReadOnly: true } }], west)
     yield* clusters.runAs({}, { untilCaughtUp: true })
-    assert.isNotEmpty((yield* sync()).problems)
-    const codes = (yield* assess()).map(({ code }) => code)
-    assert.notInclude(codes, "acl-copy-deleted")
+    const { problems } = yield* sync()
+    assert.lengthOf(problems, 1)
+    assert.match(problems[0]!.message, /takes no change of ACLs.*set sync.topic.acls.enabled: false/)
+    assert.notInclude((yield* assess()).map(({ code }) => code), "acl-copy-deleted")
+    assert.isEmpty((yield* sync({ "sync.topic.acls.enabled": false })).problems)
   }))
 
 describe("a flow is not ready", () => {
