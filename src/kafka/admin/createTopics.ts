@@ -221,7 +221,9 @@ const requestCreate = Effect.fnUntraced(function*(
   const suspect = validateOnly ? topics.find((topic) => showsAltered(topic, outcomes)) : undefined
   if (suspect === undefined) return outcomes
   const probe = { ...suspect, configs: [PROBE_CONFIG] }
-  if (!showsAltered(probe, yield* sendCreate(cluster, [probe], replicas, true))) return outcomes
+  const probed = yield* sendCreate(cluster, [probe], replicas, true)
+  // A failed probe shows nothing. Another process may have created the topic in the meantime.
+  if (probed.get(probe.name)?.error === null && !showsAltered(probe, probed)) return outcomes
   return new Map([...outcomes].map(([name, { error, response }]) => [
     name,
     { error, response: response && { ...response, configs: [] } }

@@ -11,9 +11,12 @@ import type { Cluster } from "../../../../src/kafka/wire/cluster.ts"
 import { createTopics as createTopicsApi } from "../../../../src/kafka/wire/messages/createTopics.ts"
 import { describeConfigs } from "../../../../src/kafka/wire/messages/describeConfigs.ts"
 import type { RequestOf } from "../../../../src/kafka/wire/protocol/schema.ts"
+import { installAcls } from "../../../kit/embedded/acls.ts"
 import { makeEmbedded } from "../../../kit/embedded/embedded.ts"
 import type { FaultHook } from "../../../kit/embedded/faults.ts"
+import { editResponses } from "../../../kit/embedded/intercept.ts"
 import { settingOf } from "../../../kit/embedded/model/settings.ts"
+import { applyProfiles } from "../../../kit/embedded/serviceProfile.ts"
 import { allowOnly, FEW_CONFIGS } from "./targetPolicy.ts"
 
 const INTERNAL = [ledgerTopicName("f"), offsetsTopicName("f"), controlTopicName("f"), "heartbeats"]
@@ -191,3 +194,16 @@ describe("output topics", () => {
       }
     }))
 })
+
+it.live("a validation that returns the defaults rejects no config, even if another process then creates the topic", () =>
+  Effect.gen(function*() {
+    const { cluster, embedded } = yield* target(1)
+    applyProfiles(embedded, [{ topics: { validatesWithDefaults: true } }], installAcls(embedded))
+    editResponses(embedded, createTopicsApi, (response) => {
+      if (!embedded.state.topics.has("shared")) embedded.createTopic("shared")
+      return response
+    })
+    const topic = { name: "shared", partitions: 1, configs: [{ name: "retention.ms", value: "-1" }] }
+    const results = yield* createTopics(cluster, [topic], { replicas: 1, validateOnly: true })
+    assert.isEmpty(results.get("shared")!.rejected)
+  }))
