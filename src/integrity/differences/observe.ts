@@ -31,8 +31,10 @@ interface PairRaise {
   readonly pending?: NewRaise
 }
 
-/** After a failover, this may be read of every partition. A larger range keeps its sample, and so its warning. */
-const SCAN_BYTES = 1024 * 1024
+/** The partitions whose copies lack records share this for their scans. A larger range keeps its sample, and so its warning. */
+const SCAN_BYTES = 64 * 1024 * 1024
+/** After a failover, this may be read of every partition. */
+const MIN_SCAN_BYTES = 1024 * 1024
 const CONCURRENCY = 4
 
 const ALL_EXPIRED: Expiry = { end: Number.MAX_SAFE_INTEGER, rest: "kept" }
@@ -59,14 +61,9 @@ const listRaises = (records: ControlRecords, pair: MeasuredPair, isSynced: boole
 }
 
 /** The lookups that one pair needs, and how their answers and the copy's size in bytes become its judgment. */
-const planJudgment = (records: ControlRecords, pair: MeasuredPair, isSynced: boolean) => {
+const planJudgment = (records: ControlRecords, pair: MeasuredPair, isSynced: boolean, scanBytes: number) => {
   const { copy, copyRetention, measured, source, sourceRetention } = pair
-  const ask = (limit: AgeLimit): ExpiryQuery => ({
-    at: source,
-    limit,
-    end: endOf(measured.onlyOnSource),
-    scanBytes: SCAN_BYTES
-  })
+  const ask = (limit: AgeLimit): ExpiryQuery => ({ at: source, limit, end: endOf(measured.onlyOnSource), scanBytes })
   const present = { retentionMs: sourceRetention.ms }
   const onCopy = { at: copy, limit: present, end: endOf(measured.onlyOnCopy) }
   const shorter = copyRetention.ms < sourceRetention.ms ? { retentionMs: copyRetention.ms } : null
@@ -107,7 +104,10 @@ export const judgePairs = Effect.fnUntraced(function*<Pair extends MeasuredPair>
   { isSynced, records, source, target, readSizes = (copies) => readCopySizes(target, copies) }: JudgedFlow,
   pairs: ReadonlyArray<Pair>
 ): Effect.fn.Return<ReadonlyArray<Judged<Pair>>, WireError> {
-  const plans = pairs.map((pair) => ({ pair, ...planJudgment(records, pair, isSynced) }))
+  const lacking = pairs.filter(({ measured }) => endOf(measured.onlyOnSource) > 0)
+  // A share that is a power of two rarely changes, so earlier answers stay valid.
+  const scanBytes = Math.max(MIN_SCAN_BYTES, SCAN_BYTES / 2 ** Math.ceil(Math.log2(Math.max(1, lacking.length))))
+  const plans = pairs.map((pair) => ({ pair, ...planJudgment(records, pair, isSynced, scanBytes) }))
   const findOnSource = yield* readExpiry(source, plans.flatMap(({ onSource }) => onSource))
   const findOnCopy = yield* readExpiry(target, plans.map(({ onCopy }) => onCopy))
   type Plan = typeof plans[number]
