@@ -20,6 +20,7 @@ import { namingOf } from "../../topics/naming.ts"
 import { resolveTopics } from "../../topics/refreshTopics.ts"
 import type { RoutedTopic } from "../../mirror/transforms/routed.ts"
 import type { SnapshotContext } from "./context.ts"
+import { addListedNames } from "./listedNames.ts"
 import type { ReadingGroup } from "./openResources.ts"
 import type { FlowReader } from "./reader.ts"
 
@@ -73,7 +74,11 @@ const readAcls = Effect.fnUntraced(function*(reader: FlowReader, clusters: FlowC
   const { naming, topics } = yield* openAclContext(reader, clusters)
   const activity = yield* readTargetActivity({ config, flow, clusters, controlLog }, source, target)
   // They are read after the ACLs, so that they include every block and copy that was listed.
-  const records = yield* controlLog.read
+  const stored = yield* controlLog.read
+  const records = yield* addListedNames(clusters.targetAdmin, flow, stored, {
+    source: source?.acls ?? [],
+    target: target.acls
+  })
   const access = source && { acls: source.acls, mayBeOpen: target.mayBeOpen && maySourceBeOpen }
   const isSourceProvenOpen = yield* proveSourceOpen(clusters.source, access, records, topics)
   return {

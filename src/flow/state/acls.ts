@@ -160,6 +160,10 @@ export const planListedName = (
   ]
 }
 
+/** The records as they would be with these names, which `aliases` has by the name under which the target lists them. */
+export const withListedNames = (records: ControlRecords, aliases: ReadonlyMap<string, string>): ControlRecords =>
+  new Map([...records, ...aliases.entries().map(([listed, name]) => ListedNameRecord.make([name], listed))])
+
 export const planRevocation = (key: string, change: "revoked" | "resolved"): ControlRecord =>
   change === "revoked" ? RevokedAclRecord.make([key], true) : RevokedAclRecord.tombstone([key])
 

@@ -142,6 +142,21 @@ describe("on a target that lists principals under other names", () => {
     return { ...site, listAccess }
   })
 
+  itVirtual(
+    "a producer's grant that the operator has made by hand counts for a failover",
+    () =>
+      Effect.gen(function*() {
+        const site = yield* makeClosedSite({ "acls.principal.mapping": { "User:shop": "User:sa-shop" } })
+        site.west.listedNames.set("User:sa-shop", "User:1001")
+        site.west.add(...allowAll("mirror"))
+        site.east.add(SHOP[0])
+        yield* site.mirror
+        assert.include(yield* site.run("promote --dry-run", 1), "access-lost")
+        site.west.add("ALLOW sa-shop WRITE topic orders")
+        assert.notInclude(yield* site.run("promote --dry-run"), "access-lost")
+      })
+  )
+
   itVirtual("a copy is created once, and deleted when the source revokes it", () =>
     Effect.gen(function*() {
       const { east, listAccess, mirror, west } = yield* makeHostedSite
