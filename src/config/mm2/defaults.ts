@@ -12,12 +12,16 @@ export const MM2_DEFAULT = "MirrorMaker's default"
 
 type Defaults = ReadonlyArray<readonly [key: keyof typeof flowSettings, value: string, comment: string]>
 
-const SOURCE_CONNECTOR: Defaults = [
+/** Equal offsets cannot continue after a gap. */
+const UNLESS_EQUAL: Defaults = [
   [
     "on.source.gap",
     "continue",
     "If the source deleted records before they were mirrored, the flow continues after them. onceover reports the gap."
-  ],
+  ]
+]
+
+const SOURCE_CONNECTOR: Defaults = [
   ["emit.offset-syncs.enabled", "true", "For tools that read mm2-offset-syncs; onceover does not need it."],
   ["heartbeats.replication.enabled", "true", "Heartbeat topics are mirrored even if topics does not match them."],
   [
@@ -42,6 +46,7 @@ const FALLBACK = "exactly.once.fallback"
 export const applyDefaults = (section: Section, style: Mm2File["style"]): void => {
   const defaults = [
     ...(section.is("replication.policy.separator", "") ? WITHOUT_SEPARATOR : []),
+    ...(section.is("offsets", "equal") ? [] : UNLESS_EQUAL),
     ...SOURCE_CONNECTOR,
     ...(style === "dedicated" ? OTHER_CONNECTORS : [])
   ]
