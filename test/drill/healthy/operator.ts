@@ -224,7 +224,7 @@ const promote = Effect.fnUntraced(function*(site: HealthySite) {
 export const move = Effect.fnUntraced(function*(site: HealthySite, { race }: HealthyStepOf<"move">) {
   yield* converge(site, 0)
   // An at-least-once flow has duplicated a record, which `promote` rightly reports.
-  if (site.records.values().some(({ copies }) => copies > 1)) return false
+  if (site.records.values().some(({ copies }) => copies > 1) || site.shared.hasDuplicates) return false
   if (race !== undefined) armRace(site, race)
   if (!(yield* promote(site))) return false
   judgeNewCopies(site)

@@ -161,6 +161,14 @@ export class Customers {
     images.offset = lastStableOffset(log)
   }
 
+  hasDuplicates(copy: string): boolean {
+    const log = this.#findLog(copy)
+    const serials = (log === undefined ? [] : readCommitted(log)).map(readSerial).filter((serial) =>
+      serial in this.#keys
+    )
+    return new Set(serials).size < serials.length
+  }
+
   /** The number of deleted customers that the copy still has. */
   countUndeleted(copy: string): number {
     const log = this.#findLog(copy)

@@ -234,6 +234,13 @@ export class SharedSite {
     if (isAtHome()) this.access.judgeHome()
   }
 
+  /** A copy of one of the team's topics has a record twice, as at-least-once delivery allows. */
+  get hasDuplicates(): boolean {
+    const topics = [CUSTOMERS, ...Array.from({ length: this.#newTopics }, (_, n) => `signups-${n + 1}`)]
+    return this.#flow["delivery.guarantee"] === "at-least-once" &&
+      topics.some((topic) => this.#customers?.hasDuplicates(this.#host.nameCopy(topic)))
+  }
+
   /** The number of deleted customers that the copy still has. */
   countUndeleted(): number {
     return this.#customers?.countUndeleted(this.#host.nameCopy(CUSTOMERS)) ?? 0
