@@ -25,6 +25,11 @@ export class CallContext implements TransformContext {
     Object.defineProperty(this, "signal", CallContext.#SIGNAL)
   }
 
+  /** Whether a call has asked for the signal, or listens for the abort. */
+  static isUsed(context: CallContext): boolean {
+    return context.#controller !== null || context.#onAbort !== null
+  }
+
   static abort(context: CallContext, reason: Error): void {
     context.#reason = reason
     context.#controller?.abort(reason)

@@ -54,6 +54,8 @@ export const openCaller = Effect.fnUntraced(function*(
   const inProgress = new Set<PendingCall>()
   const hasCalls = yield* Latch.make(false)
   let isClosed = false
+  /** Only a call that waits can be aborted, so the calls share a context until one does, or until one asks for the signal. */
+  let nextContext = new CallContext(params)
 
   const abort = (call: PendingCall, why: string): void => {
     const error = new CallAborted(why)
@@ -80,6 +82,7 @@ export const openCaller = Effect.fnUntraced(function*(
     given: TransformRecord
   ) =>
     new Promise<MirrorRecord | null>((resolve, reject) => {
+      if (context === nextContext) nextContext = new CallContext(params)
       const call = { deadlineMs: monotonicMs(clock) + timeoutMs, context, reject }
       inProgress.add(call)
       hasCalls.openUnsafe()
@@ -100,7 +103,8 @@ export const openCaller = Effect.fnUntraced(function*(
     if (isClosed) throw new CallAborted(FLOW_ENDED)
     // The user may mutate the record, so a copy is kept for comparison.
     const given = { ...view }
-    const context = new CallContext(params)
+    if (CallContext.isUsed(nextContext)) nextContext = new CallContext(params)
+    const context = nextContext
     let result: ReturnType<Transform>
     try {
       result = transform(view, context)
@@ -177,12 +181,27 @@ export type OnTransformCall = (
   record: MirrorRecord
 ) => void
 
-export const measureCalls = ({ apply, name }: TransformStep, onCall: OnTransformCall): ApplyStep => (record) => {
-  const startMs = performance.now()
-  const report = (failure: FailedCall | null): void =>
+/** A synchronous call allocates no function here, because this runs for every record of a mask too. */
+export const measureCalls = ({ apply, name }: TransformStep, onCall: OnTransformCall): ApplyStep => {
+  const succeed = (record: MirrorRecord, startMs: number, result: MirrorRecord | null): MirrorRecord | null => {
+    onCall(name, (performance.now() - startMs) / 1_000, null, record)
+    return result
+  }
+  const fail = (record: MirrorRecord, startMs: number, thrown: unknown): never => {
+    const failure = { record: `${record.topic} ${record.partition} ${record.offset}`, isTemporary: isRetriable(thrown) }
     onCall(name, (performance.now() - startMs) / 1_000, failure, record)
-  return watchCall(() => apply(record), () => report(null), (thrown) => {
-    report({ record: `${record.topic} ${record.partition} ${record.offset}`, isTemporary: isRetriable(thrown) })
-    return thrown
-  })
+    throw thrown
+  }
+  const awaitCall = (record: MirrorRecord, startMs: number, result: Promise<MirrorRecord | null>) =>
+    result.then((settled) => succeed(record, startMs, settled), (thrown) => fail(record, startMs, thrown))
+  return (record) => {
+    const startMs = performance.now()
+    let result: ReturnType<ApplyStep>
+    try {
+      result = apply(record)
+    } catch (thrown) {
+      return fail(record, startMs, thrown)
+    }
+    return result instanceof Promise ? awaitCall(record, startMs, result) : succeed(record, startMs, result)
+  }
 }

@@ -108,8 +108,8 @@ const describeNonRecord = (result: unknown, given: TransformRecord): string | nu
   if (typeof result !== "object" || result === null) return describeType(result)
   if (Array.isArray(result)) return "a list"
   if (ArrayBuffer.isView(result)) return "bytes"
+  if (Object.hasOwn(result, "value")) return null
   const fields = Object.keys(result)
-  if (fields.includes("value")) return null
   const known = fields.filter((field) => Object.hasOwn(given, field))
   if (known.length === 0) return "an object with no record field"
   // A payload can have a field such as `timestamp` by chance. Its field names are data, so the message omits them.
@@ -135,36 +135,43 @@ export const copyResult = <A>(result: A): A => {
 /** No client may write to these. */
 const KAFKA_TOPICS = new Set(["__consumer_offsets", "__transaction_state", "__share_group_state", "__cluster_metadata"])
 
+const checkTopic = (topic: unknown, before: string): string => {
+  if (topic === before) return before
+  if (typeof topic !== "string" || topic === "") {
+    throw new TypeError("returned a record whose topic is empty or not a string")
+  }
+  if (TOPIC_NAME.test(topic) && !KAFKA_TOPICS.has(topic)) return topic
+  throw new TypeError(`returned a topic that is illegal or Kafka's own; expected ${TOPIC_ALLOWED}`)
+}
+
+const asHeaders = (headers: unknown): ReadonlyArray<Header> => {
+  if (!Array.isArray(headers)) throw new TypeError("returned headers that are not a list")
+  // `map` would skip a hole in the list.
+  if (headers.includes(undefined)) throw new TypeError("returned undefined as a header")
+  return headers.map(asHeader)
+}
+
+/** A field that the result leaves out is the given record's, which the user can still change. */
 export const fromUser = (result: unknown, record: MirrorRecord, given: TransformRecord): MirrorRecord | null => {
   if (result === null) return null
   const what = describeNonRecord(result, given)
   if (what !== null) throw new TypeError(`returned ${what}; expected a record or null`)
-  const next = { ...given, ...(result as Partial<TransformRecord>) }
-  if (typeof next.topic !== "string" || next.topic === "") {
-    throw new TypeError("returned a record whose topic is empty or not a string")
-  }
-  if (next.topic !== record.topic && (!TOPIC_NAME.test(next.topic) || KAFKA_TOPICS.has(next.topic))) {
-    throw new TypeError(`returned a topic that is illegal or Kafka's own; expected ${TOPIC_ALLOWED}`)
-  }
-  if (!Array.isArray(next.headers)) throw new TypeError("returned headers that are not a list")
-  // `map` would skip a hole in the list.
-  if ((next.headers as ReadonlyArray<unknown>).includes(undefined)) {
-    throw new TypeError("returned undefined as a header")
-  }
-  // A field that the result leaves out is the given record's, which the user can still change.
-  const isCopy = (field: "key" | "value"): boolean => copied in next && next[field] !== given[field]
-  // An unchanged timestamp keeps its full 64-bit precision.
-  const timestamp = next.timestamp === given.timestamp && given.timestamp === Number(record.timestamp)
-    ? record.timestamp
-    : asTimestamp(next.timestamp)
+  // Merging the two objects would cost more than a simple transform.
+  const changes = result as Partial<TransformRecord>
+  const topic = checkTopic("topic" in changes ? changes.topic : given.topic, record.topic)
+  const time = "timestamp" in changes ? changes.timestamp : given.timestamp
+  const key = "key" in changes ? changes.key : given.key
+  const value = "value" in changes ? changes.value : given.value
+  const isCopy = copied in changes
   return {
-    topic: next.topic,
+    topic,
     sourceTopic: record.sourceTopic,
     partition: record.partition,
     offset: record.offset,
-    timestamp,
-    key: asBytes(next.key, "the key", isCopy("key")),
-    value: asBytes(next.value, "the value", isCopy("value")),
-    headers: next.headers.map(asHeader)
+    // An unchanged timestamp keeps its full 64-bit precision.
+    timestamp: time === Number(record.timestamp) ? record.timestamp : asTimestamp(time),
+    key: asBytes(key, "the key", isCopy && key !== given.key),
+    value: asBytes(value, "the value", isCopy && value !== given.value),
+    headers: asHeaders("headers" in changes ? changes.headers : given.headers)
   }
 }
