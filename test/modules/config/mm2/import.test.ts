@@ -170,6 +170,11 @@ describe("the import of a MirrorMaker 2 file", () => {
     }
   })
 
+  it("writes no default that equal offsets refuse", () => {
+    const [flow] = importLines("east->west.offsets = equal").draft.flows
+    assert.deepStrictEqual(["on.source.gap", "exactly.once.fallback"].filter((key) => flow!.section.has(key)), [])
+  })
+
   it("ignores properties that have no effect, and gives the reason", () => {
     for (const [lines, why] of IGNORED) {
       const { flow, ignored, problems } = importLines(...lines)
