@@ -19,7 +19,10 @@ const FOLLOWED: ByCode<readonly [file: string, test: string]> = {
   "group-not-movable": ["modules/commands/promote/dryRun.release.test.ts", "whose id belongs to a %s group"],
   "group-rereads": ["modules/commands/promote/groupMovedAgain.long.test.ts", "that the group has read on the source"],
   "group-unverified": ["modules/sync/mirrormaker/laggingGroups.long.test.ts", "reported until it has caught up"],
-  "own-offsets-on-target": ["modules/sync/groups/twoWay.long.test.ts", "only the offsets that it has committed itself"],
+  "own-offsets-on-target": [
+    "modules/sync/groups/twoWay.release.test.ts",
+    "only the offsets that it has committed itself"
+  ],
   "protection-incomplete": ["modules/sync/acls/protectionPlan.long.test.ts", "and opened once they are known"],
   "reload-rejected": ["modules/service/supervision/reload.test.ts", "is shown by every flow until a file is applied"],
   "unread-before-start": ["modules/sync/groups/afterTruncation.long.test.ts", "until the first remedy is followed"]
