@@ -12,6 +12,7 @@ import { reportOvertaken } from "./offsetFindings.ts"
 import { listMovingOffsets, type TopicSnapshot } from "./snapshot.ts"
 import { isPromoted, toNames } from "./topicInventory.ts"
 import { readStoredGroups } from "../../flow/state/groups.ts"
+import { findStoredHome } from "../../flow/state/homes.ts"
 import { hasMoveEnded, type LastOffsets, readMovedGroups } from "../../flow/state/flowCommands.ts"
 
 const STREAMS_INTERNAL = /-(changelog|repartition|subscription-(registration|response)(-\d+)?-topic)$/i
@@ -74,6 +75,8 @@ const findLateCommits = (snapshot: TopicSnapshot, groups: ReadonlyArray<ListedGr
       ? []
       : listLateCommits(group, atMove, scope.movedGroups?.has(id) ? groupTopics : topics)
         .filter(({ topic }) => !hasMoveEnded(records, id, topic))
+        // In a two-way topic, the other flow writes the offsets on the source, and finds the group's own commits there.
+        .filter(({ topic }) => findStoredHome(records, id, topic) === undefined)
     if (late.length === 0) return []
     const where = listFirst(late.map(partitionNameOf))
     const command = makeCommand("promote", file, { flow: flow.name, group: id, to: flow.source })

@@ -43,7 +43,11 @@ const assertMirroring = ({ atStart: { inventory }, config, flow }: Promotion, gr
 const findActive = Effect.fnUntraced(function*(promotion: Promotion, ids: ReadonlyArray<string>) {
   const { deadlineMs, flow, memory, onStep, request, session } = promotion
   onStep(`checking that the groups have stopped on "${flow.target}"`)
-  const read = listOnTarget(promotion, ids)
+  const pairs = yield* readSessionPairs(session, promotion.atStart)
+  // In a two-way topic the group may be back already, and group sync then changes its offsets on the target.
+  const omitTwoWay = (group: ListedGroup) =>
+    keepOffsetsIn(group, new Set(listTopicsOf(group).values().filter((topic) => pairs.get(topic)?.hasHomes !== true)))
+  const read = Effect.map(listOnTarget(promotion, ids), (groups) => groups.map(omitTwoWay))
   const copies = new Set(promotion.atStart.inventory.topics.map(({ target }) => target))
   while (true) {
     const before = yield* read
