@@ -16,18 +16,24 @@ export const fitFlow = (flow: Settings, site: StoredSite): Settings =>
     ...findProfile(site, "west")?.topics?.replicationFactors ? ["errors.deadletterqueue.topic.replication.factor"] : []
   ].reduce(without, flow)
 
-/** `init` writes this setting for a target that takes no change of ACLs, and `promote` advises it there. */
-export const fitFixedAcls = (flow: Settings, site: StoredSite): Settings =>
-  findProfile(site, "west")?.acls?.isReadOnly === true
-    ? { ...["sync.acls", "standby.read.only"].reduce(without, flow), "sync.topic.acls.enabled": false }
-    : flow
+/** Adds what the manual asks of a flow that fails over to a hosted service. */
+export const fitService = (flow: Settings, site: StoredSite): Settings => {
+  const { isReadOnly = false, listedNames } = findProfile(site, "west")?.acls ?? {}
+  if (isReadOnly) {
+    return { ...["sync.acls", "standby.read.only"].reduce(without, flow), "sync.topic.acls.enabled": false }
+  }
+  // The applications have the same names on both clusters.
+  const accounts = [...listedNames?.keys() ?? []].filter((name) => !name.startsWith("User:sa-"))
+  const mapping = Object.fromEntries(accounts.map((name) => [name, name]))
+  return accounts.length === 0 ? flow : { ...flow, "acls.principal.mapping": mapping }
+}
 
 export const toProperties = (settings: Settings, prefix = ""): string =>
   Object.entries(settings).map(([key, value]): string => {
     if (value === undefined) return ""
     return typeof value === "object" && !Array.isArray(value)
       ? toProperties(value as Settings, `${prefix}${key}.`)
-      : `${prefix}${key} = ${value}\n`.replaceAll("\\", "\\\\")
+      : `${prefix}${key.replaceAll(":", "\\:")} = ${String(value).replaceAll("\\", "\\\\")}\n`
   }).join("")
 
 /** Where MirrorMaker's defaults differ from those that the themes assume. Frequent heartbeats would only cost CPU time. */

@@ -8,7 +8,7 @@ import type { Violation } from "../oracle/violation.ts"
 import { type Settings, without } from "../setup.ts"
 import { Access } from "./access.ts"
 import { CUSTOMERS, Customers, NAMED_CUSTOMERS, TOMBSTONE_MS } from "./customers.ts"
-import { type Config, fitFixedAcls, fitFlow, renderConfig, toProperties } from "./file.ts"
+import { type Config, fitFlow, fitService, renderConfig, toProperties } from "./file.ts"
 import { findStoredLeak, makeHashSecret } from "./leaks.ts"
 import type { Security } from "./security.ts"
 import type { SiteStep } from "./steps.ts"
@@ -100,7 +100,7 @@ export class SharedSite {
   render(config: Config): string {
     const named = [this.#host.named, { ...NAMED_CUSTOMERS, pattern: this.#namedTopics.join("|") }]
     const flows = config.flows
-      .map((flow) => this.#host.neverMoves === true ? flow : fitFixedAcls(flow, this.values))
+      .map((flow) => this.#host.neverMoves === true ? flow : fitService(flow, this.values))
       .map((flow) => addTransforms(fitFlow(flow, this.values), this.values, named, makeHashSecret(this.#secrets)))
     this.#flow = flows[0]!
     this.access.noteFlow(this.#flow)
