@@ -16,6 +16,8 @@ import type { Settings } from "../setup.ts"
 /** Longer than a topic refresh and a refill take. */
 const CATCH_UP_MS = 45_000
 
+const STALL_MS = 120_000
+
 const DELETION = /is not promoted, delete ([\w.-]+) on "(east|west)"/
 const RETENTION = /give ([\w.-]+) on "\w+" the retention.ms that it has/
 const SIZE_LIMIT = /raise the retention.bytes of ([\w.-]+) on/
@@ -23,6 +25,9 @@ const START_OVER = /To start over with what ([\w.-]+) has on the source, .* dele
 const SETTING = /set (on\.target\.recreated): (\w+)/
 
 export const awaitCommand = Effect.fnUntraced(function*(site: HealthySite, command: Process, name: string) {
+  // At a blocked partition, `promote --wait` outlasts a stall before it refuses.
+  const stallEndMs = site.nowMs + (command.args.includes("--wait") ? STALL_MS : 0)
+  while (command.code === null && site.nowMs < stallEndMs) yield* Effect.sleep(250)
   yield* expect(site, `the end of ${name}`, () => command.code !== null)
   site.note(`  ${command.name} exits with ${command.code}`)
   site.note(command.out, true)
