@@ -184,7 +184,7 @@ export const THEMES: Readonly<Record<string, Theme>> = {
     endings: "heal wake+promote",
     chances: { "group.protocol": 0.15, processes: 0.5 }
   },
-  healthy: {
+  ordinary: {
     weight: 1,
     only: { ...EXACTLY_ONCE, flows: ["one"] },
     length: [4, 8],
