@@ -78,9 +78,14 @@ const MASKED_RECORD = {
   headers: []
 }
 
-/** Loads a table, selects a topic for each entry, and masks a record of each. */
-const maskingByTable = (count: number, toPattern: (name: string) => string) => {
-  const topics = times(count, (n) => ({ source: topic(n), sourceId: "", partitions: 1, target: `east.${topic(n)}` }))
+/** Loads a table, selects a topic for each of its first entries, and masks a record of each. */
+const maskingByTable = (count: number, toPattern: (name: string) => string, topicCount = count) => {
+  const topics = times(topicCount, (n) => ({
+    source: topic(n),
+    sourceId: "",
+    partitions: 1,
+    target: `east.${topic(n)}`
+  }))
   const table = keys(count, (n) => ({ [toPattern(topic(n))]: { keep: ["id"], key: "keep" } }))
   return loadingFlow({ transforms: "m", "transforms.m.type": "Mask", "transforms.m.topics": table }, (flow) => {
     assert.equal(findUnmaskedTopics(flow, topics).length, 0)
@@ -133,7 +138,8 @@ export const SHAPES: Readonly<Record<string, Shape>> = {
       )
   },
   "a mask's table of names": { usual: 100, prepare: (n) => maskingByTable(n, (name) => name) },
-  "a mask's table of patterns": { usual: 100, prepare: (n) => maskingByTable(n, (name) => `${name}(-v\\d)?`) },
+  // Each topic is tried against every pattern, so only one of the two numbers grows.
+  "a mask's table of patterns": { usual: 100, prepare: (n) => maskingByTable(n, (name) => `${name}(-v\\d)?`, 100) },
   "failover.accept": {
     usual: 500,
     prepare: (n) =>

@@ -139,11 +139,15 @@ const findForm = (bytes: Buffer, at: number): ValueForm => {
   return !opensContainer(first) ? "plain" : isPlainOrList(bytes, at) ? "list" : "object"
 }
 
+/** Decoding a name costs about as much as comparing it with this many. */
+const MAX_COMPARED_NAMES = 16
+
 /** `from` and `to` enclose the name with its quotes. Few names are decoded, because most cannot match. */
 const findStep = (paths: PathState, bytes: Buffer, from: number, to: number): PathStep | null => {
   const initial = bytes[from + 1] ?? 0
   const names = paths.listNames(initial)
   if (names.length === 0 && initial !== BACKSLASH) return null
+  if (names.length > MAX_COMPARED_NAMES) return paths.findMember(decodeString(bytes, from, to))
   for (const { bytes: expected, name } of names) {
     if (isRangeEqual(bytes, from + 1, to - 1, expected) && !name.includes("\\")) return paths.findMember(name)
   }
