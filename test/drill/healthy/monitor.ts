@@ -86,7 +86,7 @@ const findCallForAttention = (status: StatusInput): string | undefined => {
 
 /** A process can find its partitions blocked before it finds that the whole cluster is down, and learn of another's block only after it. */
 const OUTAGE =
-  /^the (source|target) "\w+" is unreachable$|^\d+ partitions? (is|are) blocked|^the flow is blocked in instance/
+  /^the (source|target) "\w+" is unreachable$|^"\w+" is offline$|^\d+ partitions? (is|are) blocked|^the flow is blocked in instance/
 const OTHER_SETTINGS = /^another process runs the flow with different settings$/
 
 /** A cluster whose only broker is down does need attention, and so do processes whose transforms differ. Each excuses only its own headlines. */

@@ -24,7 +24,9 @@ const isRewindRequested = ({ commands }: Oracle, group: string): boolean =>
 /** Group sync or a command may carry a reset over to the target. */
 const mayRewind = (oracle: Oracle, { group, log }: Move): boolean => {
   if (isRewindRequested(oracle, group)) return true
-  const source = oracle.sources[log.partition]
+  // The opposite direction begins to sync just before `reverse` ends.
+  const isOpposite = oracle.isReversing && log.side === oracle.route.source
+  const source = (isOpposite ? oracle.targets : oracle.sources)[log.partition]
   return source !== undefined && oracle.readers.get(group)!.resetIn.has(source)
 }
 
