@@ -124,6 +124,7 @@ const EVIDENCE: Partial<Record<FindingCode, (oracle: Oracle, claim: Claim) => bo
   "group-reads-aborted": ({ targets }, { command, name }) =>
     targets.some((log) => log.sliceAborted(hasMovedGroups(command) ? log.committed.get(name) : 0).length > 0),
   "clients-unknown": (_, { direction, world }) => world.site.access.areClientsUnknown(direction.source),
+  "writes-not-blocked": (oracle, { world }) => world.site.access.hasOpenTopics || hasIncident(oracle),
   // No history has such a client, or that many records.
   "client-reads-markers": () => false,
   "share-group-stalls": () => false,

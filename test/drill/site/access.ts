@@ -101,6 +101,12 @@ export class Access {
     return !this.#security[primary].decidesByAcls && this.#security[findOtherSide(primary)].decidesByAcls
   }
 
+  /** A cluster lets everyone write to the applications' topics, because they have no ACL. */
+  get hasOpenTopics(): boolean {
+    const isOpen = ({ acls, decidesByAcls }: Security): boolean => decidesByAcls && acls.isOpenByDefault
+    return !this.#has("restricted") && !this.#has("wide") && Object.values(this.#security).some(isOpen)
+  }
+
   /** The owners grant on the other cluster what the file does not copy, as they must before a move. */
   grantUncopied(): void {
     this.#hasGranted = true

@@ -175,6 +175,9 @@ export const judgeHealthyHistory = (world: World, statements: ReadonlyArray<Stat
       isExactlyOnce && incidents.isSubsetOf(new Set(["target-expired"]))
     )
   const notReady = statements.filter(({ flow }) => isHealthy && flow.failover?.ready === false)
+  // The file may leave the producers' grants to their owners, who make them when the status asks for that.
+  const lacksGrants = notReady.some(({ flow }) => flow.failover?.findings.some(({ code }) => code === "access-lost"))
+  if (lacksGrants) world.site.access.grantUncopied()
   unready.update(notReady.map(({ process }) => process), nowMs)
   for (const statement of notReady.filter(({ process }) => nowMs - unready.sinceMs(process) > MAX_UNREADY_MS)) {
     world.fail({ invariant: 15, rule: "a healthy flow is not ready", detail: describeVerdict(statement) })
