@@ -29,7 +29,7 @@ export interface FlowWorld {
   readonly append: (topic: string, partition: number, ...values: ReadonlyArray<string>) => void
   /** The values in a target topic, sorted, including uncommitted ones. */
   readonly values: (topic: string) => ReadonlyArray<string>
-  readonly until: (what: string, condition: () => boolean) => Effect.Effect<void>
+  readonly until: (what: string, condition: () => boolean, timeoutMs?: number) => Effect.Effect<void>
 }
 
 /** The brokers in Metadata format, for faked responses. */
@@ -125,7 +125,7 @@ export const makeFlowWorld = (
       runAs,
       append: (topic, partition, ...values) => void east.append(topic, partition, values.map((value) => ({ value }))),
       values: (topic) => valuesOf(west, topic),
-      until: (what, condition) =>
-        waitUntil(condition, { timeoutMs: 80_000, what: () => `${what}; logged:\n${lines.join("\n")}` })
+      until: (what, condition, timeoutMs = 80_000) =>
+        waitUntil(condition, { timeoutMs, what: () => `${what}; logged:\n${lines.join("\n")}` })
     }
   })

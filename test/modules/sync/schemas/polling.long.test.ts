@@ -19,7 +19,8 @@ describe.concurrent("three processes", () => {
         // Load can only widen the gaps. A process that polls in bursts never leaves twelve such gaps in a row.
         const isSpread = (last = times().slice(-14)) =>
           last.length === 14 && last.slice(2).every((atMs, n) => atMs - last[n]! >= 1_000)
-        yield* world.until("spread requests", () => world.to.subjects.size > 100 && isSpread())
+        // Six processes copy their subjects in real time, which takes minutes on a busy machine.
+        yield* world.until("spread requests", () => world.to.subjects.size > 100 && isSpread(), 300_000)
         world.from.add("a-shop.Type77", schema("Evolved"), { id: 500 })
         yield* world.until("the new version", () => world.to.live("east.a-shop.Type77").length === 2)
       })
