@@ -13,7 +13,7 @@ const defineProject = (name: string, groupOrder: number, options: object) => ({
     restoreMocks: true,
     fsModuleCache: true,
     // Last resorts. Every wait in a test has its own timeout, which reports what it waited for.
-    testTimeout: 600_000,
+    testTimeout: 1_200_000,
     hookTimeout: 180_000,
     ...options
   }
@@ -39,6 +39,7 @@ const release = { include: ["test/**/*.release.test.ts"], exclude: ON_BROKERS }
 const releaseOnBrokers = { include: [listOnBrokers(".release")], exclude: [] }
 
 /** CI runs a slice of these for each commit. */
+export const LONG_FILES = [{ include: ["test/**/*.long.test.ts"], exclude: [] }]
 export const RELEASE_FILES = [release, releaseOnBrokers]
 
 /** The tests that follow the README and the guides, with the clusters that users of an older Kafka have. They start their own. */

@@ -1,37 +1,50 @@
-/** The suites that test.ts runs, each with its vitest projects, and the slices of the release suite. */
+/** The suites that test.ts runs, each with its vitest projects, and the slice of the longer suites that a commit gets. */
 import { spawnSync } from "node:child_process"
 import { globSync } from "node:fs"
 import { installClients } from "../test/clients/clients.ts"
-import { RELEASE_FILES } from "../vitest.config.ts"
+import { LONG_FILES, RELEASE_FILES } from "../vitest.config.ts"
 import { findOnPath, provideTool, root } from "./stages.ts"
 
-/** The container test that CI always runs. The others belong to the release suite. */
+/** The container test of the long suite. The others belong to the release suite. */
 const GUARANTEES = "testcontainers/guarantees.long.test.ts"
 
 const isContainerTest = (file: string): boolean => file.startsWith("testcontainers/")
 
 const listContainerTests = (): ReadonlyArray<string> => globSync("testcontainers/*.test.ts", { cwd: root })
 
+const listMatches = (patterns: typeof RELEASE_FILES): ReadonlyArray<string> =>
+  patterns.flatMap(({ exclude, include }) => globSync(include, { cwd: root, exclude }))
+
 /** The release suite without its fresh seeds, which would give one commit different tests in each run. */
-export const listReleaseFiles = (): ReadonlyArray<string> =>
-  [
-    ...RELEASE_FILES.flatMap(({ exclude, include }) => globSync(include, { cwd: root, exclude })),
-    ...listContainerTests().filter((file) => file !== GUARANTEES)
-  ].toSorted()
+const listReleaseFiles = (): ReadonlyArray<string> =>
+  [...listMatches(RELEASE_FILES), ...listContainerTests().filter((file) => file !== GUARANTEES)].toSorted()
+
+export const IN_EVERY_SLICE = [
+  GUARANTEES,
+  "test/compatibility/storedFormats.long.test.ts",
+  "test/setup/shellScripts.long.test.ts",
+  "test/setup/typedLint.long.test.ts"
+]
+
+/** The long suite alone takes two slow cores more than an hour. */
+export const LONG_SLICES = 8
 
 /** A file is left out of 100 commits in a row with a chance of 4%. */
-export const SLICE_COUNT = 32
+export const RELEASE_SLICES = 32
 
 /** Neighboring files go to different slices, so each slice has several subjects. */
-export const chooseSlice = (files: ReadonlyArray<string>, commit: string): ReadonlyArray<string> => {
-  const slice = Number.parseInt(commit.slice(0, 8), 16) % SLICE_COUNT
-  return files.filter((_, index) => index % SLICE_COUNT === slice)
+export const chooseSlice = (commit: string): ReadonlyArray<string> => {
+  const number = Number.parseInt(commit.slice(0, 8), 16)
+  const choose = (files: ReadonlyArray<string>, count: number): ReadonlyArray<string> =>
+    files.filter((_, index) => index % count === number % count)
+  const long = listMatches(LONG_FILES).filter((file) => !IN_EVERY_SLICE.includes(file)).toSorted()
+  return [...IN_EVERY_SLICE, ...choose(long, LONG_SLICES), ...choose(listReleaseFiles(), RELEASE_SLICES)]
 }
 
 const listSliceFiles = (): ReadonlyArray<string> => {
   const { status, stdout } = spawnSync("git", ["rev-parse", "HEAD"], { cwd: root, encoding: "utf8" })
   if (status !== 0) throw new Error("the commit hash chooses the slice, so run this in a git clone")
-  return chooseSlice(listReleaseFiles(), stdout.trim())
+  return chooseSlice(stdout.trim())
 }
 
 export interface Suite {
@@ -76,7 +89,7 @@ export const SUITES: Readonly<Record<string, Suite>> = {
   long: { projects: LONG, listContainerFiles: () => [GUARANTEES] },
   release: { projects: [...RELEASE, "fresh"], listContainerFiles: () => listReleaseFiles().filter(isContainerTest) },
   slice: {
-    projects: RELEASE,
+    projects: [...LONG, ...RELEASE],
     listFiles: () => listSliceFiles().filter((file) => !isContainerTest(file)),
     listContainerFiles: () => listSliceFiles().filter(isContainerTest)
   },

@@ -1,4 +1,4 @@
-# The stages of .ci/run, in parallel.
+# The stages of .ci/run and the whole long suite, in parallel.
 name: CI
 
 on:
@@ -45,7 +45,7 @@ jobs:
 
   slice:
     runs-on: ubuntu-24.04
-    timeout-minutes: 20
+    timeout-minutes: 30
     steps:
       - uses: actions/checkout@v5
         with:

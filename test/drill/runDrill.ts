@@ -4,7 +4,7 @@ import { runCli } from "../kit/cli.ts"
 import { listScripts } from "./scripts.ts"
 
 export const drill = (...args: ReadonlyArray<string | number>) =>
-  runCli(args.map(String), { script: "scripts/drill.ts", timeoutMs: 590_000 })
+  runCli(args.map(String), { script: "scripts/drill.ts", timeoutMs: 1_190_000 })
 
 export const assertPasses = async (summary: string, ...args: ReadonlyArray<string | number>): Promise<void> => {
   const { code, err, out } = await drill("--no-shrink", ...args)

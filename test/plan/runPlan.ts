@@ -3,7 +3,7 @@ import { assert } from "vitest"
 import { runCli } from "../kit/cli.ts"
 
 export const runPlan = (...args: ReadonlyArray<string | number>) =>
-  runCli(args.map(String), { script: "scripts/plan.ts", timeoutMs: 590_000 })
+  runCli(args.map(String), { script: "scripts/plan.ts", timeoutMs: 1_190_000 })
 
 export const assertAgrees = async (summary: string, ...args: ReadonlyArray<string | number>): Promise<void> => {
   const { code, err, out } = await runPlan(...args)

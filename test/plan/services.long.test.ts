@@ -64,7 +64,7 @@ beforeAll(async () => {
   const { code, err, out } = await runPlan("--move", [...new Set(MOVES.map(([name]) => name))].join())
   assert.strictEqual(code, 0, out + err)
   outcomes = out.trim().split("\n").map((line) => JSON.parse(line))
-}, 600_000)
+})
 
 it.for(MOVES)("%s as the %s", ([name, role, { warnings = [], ...expected }]) => {
   const outcome = outcomes.find((one) => one.name === name && one.role === role)!

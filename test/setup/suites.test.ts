@@ -3,7 +3,7 @@ import { globSync, readdirSync } from "node:fs"
 import { basename, join } from "node:path"
 import { assert, it } from "vitest"
 import browser from "../../browser/vitest.config.ts"
-import { chooseSlice, listReleaseFiles, SLICE_COUNT, SUITES } from "../../scripts/suites.ts"
+import { chooseSlice, IN_EVERY_SLICE, LONG_SLICES, RELEASE_SLICES, SUITES } from "../../scripts/suites.ts"
 import deploy from "../../testcontainers/deploy/vitest.config.ts"
 import containers from "../../testcontainers/vitest.config.ts"
 import config from "../../vitest.config.ts"
@@ -43,14 +43,13 @@ it("npm test has tests for every folder of src, the simulation and the drill", (
   assert.deepStrictEqual(names.filter((name) => !quick.some((file) => file.startsWith(`test/${name}/`))), [])
 })
 
-it("CI runs each repeatable test for every commit, or in exactly one slice", () => {
-  const commits = Array.from({ length: SLICE_COUNT }, (_, n) => n.toString(16).padStart(8, "0").padEnd(40, "f"))
-  const [release, local] = [listReleaseFiles(), listSuite("slice")]
-  const slices = commits.map((commit) => chooseSlice(release, commit))
-  const inCi = [...listSuite("quick"), ...listSuite("long"), ...SUITES.long.listContainerFiles(), ...slices.flat()]
-  const repeatable = ["quick", "long", "release"].flatMap(listSuite).filter((file) => !file.endsWith(".fresh.test.ts"))
-  const onContainers = globSync("testcontainers/*.test.ts", { cwd: projectRoot })
-  assert.deepStrictEqual(inCi.toSorted(), [...repeatable, ...onContainers].toSorted())
-  // Without a file, vitest would run the whole suite.
-  for (const slice of slices) assert.isNotEmpty(slice.filter((file) => local.includes(file)))
+it("the slices have each long and release test, as often as test/README.md says", () => {
+  const commits = Array.from({ length: RELEASE_SLICES }, (_, n) => n.toString(16).padStart(8, "0").padEnd(40, "f"))
+  const drawn = commits.flatMap(chooseSlice)
+  const files = [...listSuite("slice"), ...globSync("testcontainers/*.test.ts", { cwd: projectRoot })]
+  assert.sameMembers([...new Set(drawn)], files)
+  for (const file of files) {
+    const inSome = file.endsWith(".long.test.ts") ? RELEASE_SLICES / LONG_SLICES : 1
+    assert.lengthOf(drawn.filter((one) => one === file), IN_EVERY_SLICE.includes(file) ? RELEASE_SLICES : inSome, file)
+  }
 })

@@ -9,8 +9,8 @@ type ByCode<A> = Partial<Record<FindingCode, A>>
 
 /** Each of these tests meets the finding, does what its first remedy says, and then shows that the trouble has ended. */
 const FOLLOWED: ByCode<readonly [file: string, test: string]> = {
-  "acl-copy-deleted": ["modules/sync/acls/deletedCopies.test.ts", "for an hour by the time of day"],
-  "acl-copy-missing": ["modules/sync/acls/deletedCopies.test.ts", "restores no ALLOW without its DENY"],
+  "acl-copy-deleted": ["modules/sync/acls/deletedCopies.long.test.ts", "for an hour by the time of day"],
+  "acl-copy-missing": ["modules/sync/acls/deletedCopies.long.test.ts", "restores no ALLOW without its DENY"],
   "already-mirrored": ["integration/failover/minimalFile.release.test.ts", "and is exact once it is replaced"],
   "config-deletes-records": ["modules/integrity/differences/onlyCopies.long.test.ts", "until the operator decides"],
   "copy-refilling": ["modules/checks/guards/refill.long.test.ts", "keeps the flow from being ready until it is whole"],

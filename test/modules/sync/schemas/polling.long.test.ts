@@ -6,7 +6,8 @@ import { framed, makeWorld, schema } from "./world.ts"
 /** The brokers share this thread, so they could not respond while one of nine librdkafka members blocks it. */
 const BROKERS = { kip848: true }
 
-describe.concurrent("three processes", () => {
+// Run together, these tests would keep their one thread so busy that the last one starves.
+describe("three processes", () => {
   it.live.each(["preserve-ids", "translate-ids"])(
     "send at most two requests per second while idle with 100 subjects: %s",
     (mode) =>
@@ -19,7 +20,7 @@ describe.concurrent("three processes", () => {
         // Load can only widen the gaps. A process that polls in bursts never leaves twelve such gaps in a row.
         const isSpread = (last = times().slice(-14)) =>
           last.length === 14 && last.slice(2).every((atMs, n) => atMs - last[n]! >= 1_000)
-        // Six processes copy their subjects in real time, which takes minutes on a busy machine.
+        // The subjects are copied in real time, which takes minutes on a busy machine.
         yield* world.until("spread requests", () => world.to.subjects.size > 100 && isSpread(), 300_000)
         world.from.add("a-shop.Type77", schema("Evolved"), { id: 500 })
         yield* world.until("the new version", () => world.to.live("east.a-shop.Type77").length === 2)
