@@ -1,6 +1,5 @@
 /** The stages that mirror the remaining records, and compare source and target. */
 import { type Deferred, Effect } from "effect"
-import { isTopicStall } from "../../catalog/catalog.ts"
 import { findTopics } from "../../kafka/admin/findTopics.ts"
 import { wasRecreated } from "../../kafka/wire/topicId.ts"
 import { findReplay } from "../../flow/state/replays.ts"
@@ -12,7 +11,6 @@ import { makeCommand } from "../../flow/findings/commandText.ts"
 import { reportDeletedKeys } from "../../checks/failover/keyFindings.ts"
 import { adviseReplay, assessLeftOut, makeVerifyCommand } from "../../checks/failover/recordFindings.ts"
 import { assessStarts, type JudgedStarts } from "../../checks/failover/startFindings.ts"
-import { readVerdict } from "../../checks/failover/readiness/readinessVerdict.ts"
 import { listStayingTopics, listUsedTopics, type TopicSnapshot } from "../../checks/failover/snapshot.ts"
 import { type FlowTopic, toNames } from "../../checks/failover/topicInventory.ts"
 import { aboutFlow, aboutTopic, type Finding, makeFinding, type Remedy } from "../../flow/findings/finding.ts"
@@ -22,6 +20,7 @@ import { describeConversion } from "../verify/converters.ts"
 import type { VerifiedFlow, VerifiedPartition } from "../verify/report.ts"
 import { verifyTopics } from "../verifyTopics.ts"
 import type { Promotion, Stage } from "./promotion.ts"
+import { readStalls, type Stalls } from "./stalls.ts"
 import type { CommandRun } from "../session/context.ts"
 import { comparesContents } from "../verify/repeatable.ts"
 import { drain } from "../session/send/drain.ts"
@@ -162,28 +161,28 @@ export const findDifferences = (snapshot: TopicSnapshot, verified: VerifiedFlow 
   return [...findings, ...uncompared, ...ofFlow]
 }
 
-/** `dryRun`: the command has not tried to mirror the backlog. `stalled`: the topics in which the running flow cannot. */
-export const reportBacklog = (
+/** `dryRun`: the command has not tried to mirror the backlog. */
+const reportBacklog = (
   { file, flow, inventory }: TopicSnapshot,
   verified: VerifiedFlow | null,
   dryRun: boolean,
-  stalled: ReadonlySet<string> = new Set()
+  stalls: Stalls
 ): ReadonlyArray<Finding> => {
   const paused = new Set(toNames(inventory.topics.filter(({ state }) => state !== "mirroring")))
   const lagging = verified?.partitions.filter(({ backlog }) => backlog > 0) ?? []
   return [...groupByTopic(lagging)].map(([topic, partitions]) => {
     const records = sumBy(partitions, ({ backlog }) => backlog)
     const what = `${pluralize(records, "record is", "records are")} not mirrored`
-    const report = (message: string, remedy: Remedy): Finding =>
-      makeFinding("backlog", aboutTopic(topic), message, { records, remedies: [remedy] })
+    const report = (message: string, ...remedies: ReadonlyArray<Remedy>): Finding =>
+      makeFinding("backlog", aboutTopic(topic), message, { records, remedies })
     if (!flow.enabled) return report(`${what}, and ${topic} is in a disabled flow`, { text: "Enable the flow" })
     if (paused.has(topic)) {
       const command = makeCommand("resume", file, { flow: flow.name, topic })
       return report(`${what}, and ${topic} is paused`, { text: "To mirror the rest", command })
     }
-    if (!dryRun || stalled.has(topic)) {
-      return report(`${what} in ${topic}`, { text: "Run the flow, and fix what its status reports" })
-    }
+    const stall = stalls.get(topic)
+    if (stall !== undefined) return report(`${what} in ${topic}: ${stall.message}`, ...stall.remedies)
+    if (!dryRun) return report(`${what} in ${topic}`, { text: "Run the flow, and fix what its status reports" })
     const message = `${what} yet in ${topic}; promote mirrors the rest first`
     return makeFinding("backlog-to-drain", aboutTopic(topic), message, { records })
   })
@@ -235,17 +234,10 @@ const awaitsReplay = Effect.fnUntraced(
   }
 )
 
-/** The topics that the flow reports as stalled. The cause may have been fixed since a flow that no longer runs stored that. */
-const readStalledTopics = Effect.fnUntraced(function*({ flow, sender, session }: Promotion) {
-  const stalls = readVerdict(sender.records).findings.filter(isTopicStall)
-  const isRunning = stalls.length > 0 && (yield* hasActiveMembers((yield* session.clusters).source, flow.groupId))
-  return new Set(isRunning ? stalls.map(({ subject }) => subject.name) : [])
-})
-
 /** The staying topics in which a backlog is only the usual lag. In the others, a moved group would wait for records. */
-const selectGrowing = (snapshot: TopicSnapshot, stalled: ReadonlySet<string>): ReadonlySet<string> => {
+const selectGrowing = (snapshot: TopicSnapshot, stalls: Stalls): ReadonlySet<string> => {
   const mirrored = listStayingTopics(snapshot).filter(({ state }) => state === "mirroring" && snapshot.flow.enabled)
-  return new Set(toNames(mirrored)).difference(stalled)
+  return new Set(toNames(mirrored)).difference(stalls)
 }
 
 const drainAndCompare = Effect.fnUntraced(function*(promotion: Promotion, snapshot: TopicSnapshot, purpose: Purpose) {
@@ -254,8 +246,8 @@ const drainAndCompare = Effect.fnUntraced(function*(promotion: Promotion, snapsh
   if (topics.length === 0) return { comparison: null }
   const { source } = yield* session.clusters
   const canDrain = flow.enabled && !dryRun && topics.some(({ state }) => state === "mirroring")
-  const stalled = yield* readStalledTopics(promotion)
-  const growing = selectGrowing(snapshot, stalled)
+  const stalls = yield* readStalls(promotion)
+  const growing = selectGrowing(snapshot, stalls)
   const verify = compare(promotion, topics, growing, purpose)
   const mustCatchUp = topics.some((topic) => topic.state === "mirroring" && !growing.has(topic.source))
   // `verify` waits for a running flow. Its members may belong to a killed process, though, and then a backlog remains.
@@ -264,14 +256,17 @@ const drainAndCompare = Effect.fnUntraced(function*(promotion: Promotion, snapsh
       !(yield* awaitsReplay(promotion, topics)))
   let compared = promotion.sender.records
   const first = isLeftToFlow ? yield* verify : null
-  const drained = first === null || (canDrain && mustCatchUp && first.partitions.some(({ backlog }) => backlog > 0))
+  // A drain would only wait at a partition where the running flow is stalled.
+  const isDrainable = ({ backlog, sourceTopics }: VerifiedPartition): boolean =>
+    backlog > 0 && !sourceTopics.some((topic) => stalls.has(topic))
+  const drained = first === null || (canDrain && mustCatchUp && first.partitions.some(isDrainable))
   const errors = drained ? yield* drain(promotion, deadlineMs) : []
   if (drained) compared = yield* promotion.sender.read
   const verified = drained ? yield* verify : first
   const findings = [
     ...yield* separateChangedContents(promotion, verified, findDifferences(snapshot, verified), growing),
     ...findUnmatched(snapshot, verified),
-    ...reportBacklog(snapshot, verified, dryRun, stalled),
+    ...reportBacklog(snapshot, verified, dryRun, stalls),
     ...errors
   ]
   return {

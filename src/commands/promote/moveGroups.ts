@@ -21,6 +21,7 @@ import { drain } from "../session/send/drain.ts"
 import { commitMovingGroups } from "../session/send/groups.ts"
 import { makeMoveFindingsRecords } from "./earlierFindings.ts"
 import { retranslate } from "./retranslate.ts"
+import { readStalls } from "./stalls.ts"
 import { collectFindings } from "./summary.ts"
 import { planGroupMove } from "../../flow/state/flowCommands.ts"
 
@@ -51,7 +52,9 @@ export const awaitMirror: Stage = Effect.fnUntraced(function*(promotion, { topic
     }
     const [positions, now] = [waiting.map(({ targetPosition }) => targetPosition).join(), yield* nowMs]
     if (positions !== progress.positions) progress = { positions, sinceMs: now }
-    if (isStalled(progress.sinceMs, now, deadlineMs)) return {}
+    const stalls = yield* readStalls(promotion)
+    const isReported = waiting.some(({ topic }) => stalls.has(topic))
+    if (isStalled(progress.sinceMs, now, isReported ? now : deadlineMs)) return {}
     onWait(listFirst([...new Set(waiting.map(partitionNameOf))]))
     return null
   })

@@ -16,9 +16,6 @@ import type { Settings } from "../setup.ts"
 /** Longer than a topic refresh and a refill take. */
 const CATCH_UP_MS = 45_000
 
-/** The themes pass `--wait 10m`. */
-const WAIT_MS = 600_000
-
 const DELETION = /is not promoted, delete ([\w.-]+) on "(east|west)"/
 const RETENTION = /give ([\w.-]+) on "\w+" the retention.ms that it has/
 const SIZE_LIMIT = /raise the retention.bytes of ([\w.-]+) on/
@@ -26,9 +23,6 @@ const START_OVER = /To start over with what ([\w.-]+) has on the source, .* dele
 const SETTING = /set (on\.target\.recreated): (\w+)/
 
 export const awaitCommand = Effect.fnUntraced(function*(site: HealthySite, command: Process, name: string) {
-  // At a blocked partition, `promote --wait` outlasts two stalls before it refuses.
-  const waitEndMs = site.nowMs + (command.args.includes("--wait") ? WAIT_MS : 0)
-  while (command.code === null && site.nowMs < waitEndMs) yield* Effect.sleep(250)
   yield* expect(site, `the end of ${name}`, () => command.code !== null)
   site.note(`  ${command.name} exits with ${command.code}`)
   site.note(command.out, true)
