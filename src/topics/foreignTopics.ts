@@ -173,7 +173,7 @@ export const describeAppended = (
   groupByOwnership(topics.filter(({ ownership: { use } }) => use === "records" || use === "group")).map((same) => {
     const message = `${describeUse(flow, same)}. The flow appends the records of ${
       listTopics(listSources(same))
-    }, but syncs no configs, partitions or ACLs there. It syncs groups only in a topic that another flow mirrors straight back`
+    }, but syncs no configs, partitions or ACLs there. It syncs groups only in a topic that another flow mirrors in the opposite direction under the same name`
     const remedies = [
       ...mayBeSwapped(same[0]) ? [adviseOnSwap(flow)] : [],
       { text: "To leave such topics out, set on.target.in.use: fail" },

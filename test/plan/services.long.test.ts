@@ -35,7 +35,7 @@ const MOVES: ReadonlyArray<readonly [name: string, Role, Expected]> = [
   ["msk-serverless", "source", { mode: "consumer", stops: ["clients-unknown"] }],
   ["confluent-cloud", "target", {}],
   ["confluent-cloud", "source", { mode: "consumer", stops: ["access-narrowed"] }],
-  ["aiven", "target", { stops: ["access-lost"], warnings: [/takes no change of ACLs/] }],
+  ["aiven", "target", { stops: ["access-lost"], warnings: [/does not let Kafka clients change ACLs/] }],
   ["aiven", "source", { warnings: [WRITABLE_STANDBY] }],
   ["redpanda", "target", {}],
   ["redpanda", "source", { mode: "consumer" }],

@@ -32,7 +32,7 @@ export const GUARD_FINDINGS = {
     ...RUN,
     severity: "warning",
     about:
-      "Others use the target topic, and the flow has `on.target.in.use: continue`. It appends records, but changes nothing else, so the topic's groups cannot fail over, unless another flow [mirrors it straight back](../guides/two-regions.md)."
+      "Others use the target topic, and the flow has `on.target.in.use: continue`. It appends records, but changes nothing else, so the topic's groups cannot fail over, unless another flow [mirrors it in the opposite direction under the same name](../guides/two-regions.md)."
   },
   "clusters-swapped": {
     ...RUN,

@@ -7,7 +7,7 @@ import { ADVISORY, type Guard, NO_FINDINGS } from "./guard.ts"
 import { makeCommand } from "../../flow/findings/commandText.ts"
 import { aboutFlow, makeFinding } from "../../flow/findings/finding.ts"
 
-const NO_PARTNER: PairObstacle = { reason: "no flow mirrors them straight back under the same name" }
+const NO_PARTNER: PairObstacle = { reason: "no flow mirrors them in the opposite direction under the same name" }
 
 export const twoWayGroups: Guard = {
   ...ADVISORY,

@@ -228,7 +228,7 @@ const NO_ACL_SYNC: Line = [
   "Kafka's ACLs do not apply to IAM logins. If applications log in to the target without IAM, replace this with sync.acls: all."
 ]
 
-const FIXED_ACLS: Line = ["sync.topic.acls.enabled", false, "The target takes no change of ACLs from a Kafka client."]
+const FIXED_ACLS: Line = ["sync.topic.acls.enabled", false, "The target does not let Kafka clients change ACLs."]
 
 const leaveStandbyWritable = (reason: string): FilePart => ({
   lines: [ALL_ACLS, ["standby.read.only", false, `Applications can write to the standby: ${reason}.`]],
@@ -252,7 +252,7 @@ export const chooseAccess = Effect.fnUntraced(function*(
   }
   const whyNotCopied = yield* whyAclsAreFixed(target)
   if (whyNotCopied !== null) {
-    const warning = `"${flow.target}" takes no change of ACLs from a Kafka client (${whyNotCopied}). ` +
+    const warning = `"${flow.target}" does not let Kafka clients change ACLs (${whyNotCopied}). ` +
       "Give the applications their access with the service's own tools. onceover check lists the ACLs that they lack"
     return { lines: [FIXED_ACLS], warnings: [warning] }
   }
@@ -261,5 +261,7 @@ export const chooseAccess = Effect.fnUntraced(function*(
   }
   return (yield* whyAclsAreFixed(source)) === null
     ? { lines: [ALL_ACLS, READ_ONLY], warnings: [] }
-    : leaveStandbyWritable(`promote would move the write blocks to "${flow.source}", which takes no change of ACLs`)
+    : leaveStandbyWritable(
+      `promote would move the write blocks to "${flow.source}", which does not let Kafka clients change ACLs`
+    )
 })

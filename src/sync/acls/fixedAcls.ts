@@ -8,7 +8,7 @@ import { changeAcls } from "./aclRequests.ts"
 import { PROBE_PREFIX } from "./principalProbe.ts"
 
 /**
- * Why the cluster takes no change of ACLs from any client, or null. ACL requests have no validation, so this deletes an ACL that does
+ * Why the cluster lets no client change ACLs, or null. ACL requests have no validation, so this deletes an ACL that does
  * not exist. A denial shows nothing, because a grant may end it.
  */
 export const whyAclsAreFixed = Effect.fnUntraced(function*(admin: Cluster) {
@@ -18,5 +18,5 @@ export const whyAclsAreFixed = Effect.fnUntraced(function*(admin: Cluster) {
 }, Effect.catchTag("UnsupportedError", ({ message }) => Effect.succeed(message)))
 
 export const describeFixedAcls = ({ name }: Cluster): string =>
-  `"${name}" takes no change of ACLs from a Kafka client. Grant the applications their access with the service's own tools, ` +
+  `"${name}" does not let Kafka clients change ACLs. Grant the applications their access with the service's own tools, ` +
   "set sync.topic.acls.enabled: false, and remove sync.acls and standby.read.only if the flow has them"

@@ -139,7 +139,7 @@ const findForm = (bytes: Buffer, at: number): ValueForm => {
   return !opensContainer(first) ? "plain" : isPlainOrList(bytes, at) ? "list" : "object"
 }
 
-/** Decoding a name costs about as much as comparing it with this many. */
+/** Beyond this many candidates a name is decoded and looked up, so that a long list of paths does not slow down each field. */
 const MAX_COMPARED_NAMES = 16
 
 /** `from` and `to` enclose the name with its quotes. Few names are decoded, because most cannot match. */

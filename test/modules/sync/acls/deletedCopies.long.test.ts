@@ -38,17 +38,20 @@ const makeWorld = Effect.fnUntraced(function*(flow: Plain = ALL) {
   return { ...world, force, whyNotReady, listMissing: () => ACLS.filter((acl) => !west.has(acl)) }
 })
 
-itVirtual("a target that takes no change of ACLs is not said to have lost copies", () =>
-  Effect.gen(function*() {
-    const { assess, clusters, sync, west } = yield* makeAccessWorld({}, READS)
-    applyProfiles(clusters.west, [{ acls: { isReadOnly: true } }], west)
-    yield* clusters.runAs({}, { untilCaughtUp: true })
-    const { problems } = yield* sync()
-    assert.lengthOf(problems, 1)
-    assert.match(problems[0]!.message, /takes no change of ACLs.*set sync.topic.acls.enabled: false/)
-    assert.notInclude((yield* assess()).map(({ code }) => code), "acl-copy-deleted")
-    assert.isEmpty((yield* sync({ "sync.topic.acls.enabled": false })).problems)
-  }))
+itVirtual(
+  "a target that does not let Kafka clients change ACLs is not said to have lost copies",
+  () =>
+    Effect.gen(function*() {
+      const { assess, clusters, sync, west } = yield* makeAccessWorld({}, READS)
+      applyProfiles(clusters.west, [{ acls: { isReadOnly: true } }], west)
+      yield* clusters.runAs({}, { untilCaughtUp: true })
+      const { problems } = yield* sync()
+      assert.lengthOf(problems, 1)
+      assert.match(problems[0]!.message, /does not let Kafka clients change ACLs.*set sync.topic.acls.enabled: false/)
+      assert.notInclude((yield* assess()).map(({ code }) => code), "acl-copy-deleted")
+      assert.isEmpty((yield* sync({ "sync.topic.acls.enabled": false })).problems)
+    })
+)
 
 describe("a flow is not ready", () => {
   itVirtual("while a copy is missing in the default mode, whose sync does not stall", () =>
