@@ -20,7 +20,8 @@ export const COMMITS = {
   "0.9.0": "7730833b11389bbddef9c59b16b115dc8ba889ea",
   "0.10.0": "42ea292c2ed712e2a2ccd953230b30b4904a8c25",
   "0.11.0": "ad5ad7ef43278119e287e9386fe5af5fb1c8192d",
-  "0.12.0": "b623741cff5e1d49b4c4ff54511805107384c3e0"
+  "0.12.0": "b623741cff5e1d49b4c4ff54511805107384c3e0",
+  "0.13.0": "26f332c809ff19467d04a62f000922aa57d0adf9"
 } as const
 
 export type Release = keyof typeof COMMITS
