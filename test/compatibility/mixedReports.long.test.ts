@@ -1,11 +1,11 @@
-/** During a rolling upgrade, processes of 0.12.0 and of this release read each other's reports. This runs 0.12.0's own code. */
+/** During a rolling upgrade, processes of the previous release and of this one read each other's reports. This runs the code of both. */
 import { execFileSync } from "node:child_process"
 import { rmSync } from "node:fs"
 import { join } from "node:path"
 import { afterAll, assert, beforeAll, it } from "vitest"
 import { aboutFlow, aboutTopic, makeFinding } from "../../src/flow/findings/finding.ts"
 import { makeWorkFolder, projectRoot } from "../kit/paths.ts"
-import { COMMITS } from "../kit/releases.ts"
+import { COMMITS, PREVIOUS_RELEASE } from "../kit/releases.ts"
 import { WELL } from "../modules/service/summary/outages.ts"
 
 const MODULES = [
@@ -20,14 +20,14 @@ const load = async (root: string) =>
   Object.assign({}, ...await Promise.all(MODULES.map((name) => import(join(root, "src", `${name}.ts`)))))
 
 const folder = makeWorkFolder("reports")
-let earlier, current
+const releases = {}
 
 beforeAll(async () => {
   const archive = join(folder, "release.tar")
-  execFileSync("git", ["archive", "--output", archive, COMMITS["0.12.0"], "src", "package.json"], { cwd: projectRoot })
+  execFileSync("git", ["archive", "--output", archive, COMMITS[PREVIOUS_RELEASE], "src", "package.json"], { cwd: projectRoot })
   execFileSync("tar", ["-xf", archive, "-C", folder])
-  earlier = await load(folder)
-  current = await load(projectRoot)
+  releases.previous = await load(folder)
+  releases.current = await load(projectRoot)
 })
 afterAll(() => rmSync(folder, { recursive: true }))
 
@@ -46,46 +46,27 @@ const write = (release, state) =>
 /** The summary of a process that is blocked in the same partition as its peer, or that has no problem of its own. */
 const summarize = (release, records, own = []) => {
   const report = release.ProcessReportRecord.get(records, ["b"])
-  const reported = release.listReportedProblems(report, ...release === current ? ["flow", "b"] : ["b"])
+  const reported = release.listReportedProblems(report, "flow", "b")
   const problems = [...own, ...release.selectPeerProblems(own, { problems: reported })]
   return release.summarizeFlow({ ...WELL, flow: { ...WELL.flow, state: "blocked" }, problems })
 }
 
-const assertTrue = (summary, lastHeadline: string) => {
-  assert.deepStrictEqual(summary.causes.map(({ headline }) => headline), [
-    "the flow is blocked in instance b",
-    "1 partition is blocked (orders-0)",
-    `the task "acls" has a problem`,
-    lastHeadline
-  ])
-  assert.strictEqual(summary.failover.verdict, "NOT ready: 1 partition is blocked")
-  assert.strictEqual(summary.causes[1].remedyLines.at(-1).text, "onceover skip")
-}
-
-it("0.12.0 shows what this release reports, also under a code that it does not know", () => {
-  const state = makeState(current)
-  const open = makeFinding("source-transaction-open", aboutTopic("logs"), "it is open", { partition: 1 })
+it.each([["previous", "current"], ["current", "previous"]])("the %s release shows what the %s one reports", (...names) => {
+  const [reader, writer] = names.map((name) => releases[name])
+  const state = makeState(writer)
+  const conflict = makeFinding("config-conflict", aboutTopic("logs"), "it differs")
   state.problems.report({ name: "refresh" }, [makeFinding("flow-blocked", aboutFlow("flow"), "no metadata")])
   state.problems.report({ name: "acls", isTask: true }, [makeFinding("task-failed", aboutFlow("flow"), "denied")])
-  state.problems.report({ name: "transactions", isTask: true }, [open])
-  for (const own of [[], makeState(earlier).blocks]) {
-    assertTrue(summarize(earlier, write(current, state), own), `the task "transactions" has a problem (logs-1)`)
-  }
-})
-
-it("this release shows what 0.12.0 reports, and gives each problem a code", () => {
-  const state = makeState(earlier)
-  const conflict = { code: "config-conflict", subject: aboutTopic("logs"), message: "it differs" }
-  state.problems.report({ name: "refresh", shownAs: "stall" }, [{ message: "no metadata" }])
-  state.problems.report({ name: "acls", shownAs: "task" }, [{ message: "denied" }])
-  state.problems.report({ name: "settings", shownAs: "task" }, [conflict])
-  for (const own of [[], makeState(current).blocks]) {
-    const summary = summarize(current, write(earlier, state), own)
-    assertTrue(summary, "the clusters disagree on a config of topic logs")
-    const codes = ["flow-blocked", "partition-blocked", "task-failed", "config-conflict"]
-    assert.deepStrictEqual(
-      summary.causes.map(({ code, evidence }) => [code, evidence.code]),
-      codes.map((one) => [one, one])
-    )
+  state.problems.report({ name: "settings", isTask: true }, [conflict])
+  for (const own of [[], makeState(reader).blocks]) {
+    const { causes, failover } = summarize(reader, write(writer, state), own)
+    assert.deepStrictEqual(causes.map(({ code, headline }) => [code, headline]), [
+      ["flow-blocked", "the flow is blocked in instance b"],
+      ["partition-blocked", "1 partition is blocked (orders-0)"],
+      ["task-failed", `the task "acls" has a problem`],
+      ["config-conflict", "the clusters disagree on a config of topic logs"]
+    ])
+    assert.strictEqual(failover.verdict, "NOT ready: 1 partition is blocked")
+    assert.strictEqual(causes[1].remedyLines.at(-1).text, "onceover skip")
   }
 })
