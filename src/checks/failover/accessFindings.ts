@@ -1,4 +1,5 @@
 /** Names the applications that could not log in or work after a failover. Pure. */
+import { listNumberedPrincipals } from "./listedNames.ts"
 import { ACLS_TASK } from "../../flow/status/taskAges.ts"
 import { type Acl, isAllow, omitAcls, toLiteral, TOPIC_RESOURCE } from "../../sync/acls/acl.ts"
 import { type AclFacts, type AclPlan, planAcls } from "../../sync/acls/aclPlan.ts"
@@ -146,6 +147,7 @@ const listAccessFindings = (snapshot: AccessSnapshot): ReadonlyArray<Finding> =>
           plan,
           comparison,
           isOpen,
+          numbered: listNumberedPrincipals(applications),
           surplus: listSurplus(snapshot, plan, target)
         })
       ],

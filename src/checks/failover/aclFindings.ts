@@ -36,12 +36,19 @@ export interface AclAssessment extends ClosingContext {
   readonly comparison: AccessComparison
   /** Whether the ACL would be the first on a resource of the target that may be open to everyone. */
   readonly isOpen: (acl: Acl) => boolean
+  /** The principals that the source lists under a number, and that the file does not name. */
+  readonly numbered: ReadonlySet<string>
   /** The target's ALLOWs that the source has no equivalent of. */
   readonly surplus: ReadonlyArray<Acl>
 }
 
 const WITHOUT_RANGES =
   "Upgrade the target to Kafka 4.4, or allow each permitted address there and accept this finding. An ALLOW for every host would also admit the addresses that the source denies"
+
+const MAP_ACCOUNT = {
+  text:
+    "If that number stands for an account, as on Confluent Cloud, add the account to acls.principal.mapping, even if it has one name on both clusters"
+}
 
 const closeGaps = (assessment: AclAssessment, text: string, gaps: ReadonlyArray<AccessGap>) => {
   const { dialect } = assessment.plan.inputs
@@ -93,7 +100,9 @@ const findGaps = (assessment: AclAssessment, isExplained: (acl: Acl) => boolean)
   const report = (code: Finding["code"], gaps: ReadonlyArray<AccessGap>, what: string, remedy: string) =>
     byPrincipal(gaps).map(([principal, own]) => {
       const message = `${principal} ${what}: ${describeGaps(own)}${describeReasons(reasons, own)}`
-      return makeFinding(code, aboutPrincipal(principal), message, { remedies: closeGaps(assessment, remedy, own) })
+      const mapping = assessment.numbered.has(principal) ? [MAP_ACCOUNT] : []
+      const remedies = [...mapping, ...closeGaps(assessment, remedy, own)]
+      return makeFinding(code, aboutPrincipal(principal), message, { remedies })
     })
   const narrowed = compare(patterns.filter((acl) => !isOnEveryTopic(acl)))
   const uncopied = compare([...patterns.filter(isOnEveryTopic), ...onCluster])

@@ -11,8 +11,8 @@ import type { Acl } from "../../sync/acls/acl.ts"
 import { findAliases } from "../../sync/acls/aclRequests.ts"
 import { makePrincipalMapper, mapPrincipals } from "../../sync/acls/principals.ts"
 
-/** The lookup costs a request for each principal, so a target without such a name is not asked. */
-const NUMBERED_PRINCIPAL = /^User:\d+$/
+export const listNumberedPrincipals = (acls: ReadonlyArray<Acl>): ReadonlySet<string> =>
+  new Set(acls.map(({ principal }) => principal).filter((principal) => /^User:\d+$/.test(principal)))
 
 interface ListedAcls {
   readonly source: ReadonlyArray<Acl>
@@ -22,9 +22,10 @@ interface ListedAcls {
 /** Returns the records as they would be if the flow had learned every name. */
 export const addListedNames = Effect.fnUntraced(
   function*(target: Cluster, flow: ResolvedFlow, records: ControlRecords, acls: ListedAcls) {
-    if (!acls.target.some(({ principal }) => NUMBERED_PRINCIPAL.test(principal))) return records
+    // The lookup costs a request for each principal.
+    if (listNumberedPrincipals(acls.target).size === 0) return records
     const mapped = mapPrincipals(makePrincipalMapper({ flow, records }), acls.source)
     const aliases = yield* findAliases(target, acls.target, new Set(mapped.map(({ principal }) => principal)))
-    return withListedNames(records, aliases)
+    return aliases.size === 0 ? records : withListedNames(records, aliases)
   }
 )

@@ -235,6 +235,23 @@ itVirtual(
     })
 )
 
+itVirtual(
+  "an account that the source lists under a number is advised to be mapped, which ends its finding",
+  () =>
+    Effect.gen(function*() {
+      const assess = Effect.fnUntraced(function*(settings, exitCode: number) {
+        const { east, mirror, run, west } = yield* makeClosedSite(settings)
+        west.add(...allowAll("mirror"), "ALLOW shop WRITE topic orders")
+        east.listedNames.set("User:shop", "User:1001")
+        east.add("ALLOW shop WRITE topic orders")
+        yield* mirror
+        return (yield* run("promote --dry-run", exitCode)).replaceAll(/\s+/g, " ")
+      })
+      assert.match(yield* assess({}, 1), /User:1001 would lose access.*add the account to acls.principal.mapping/)
+      assert.notInclude(yield* assess({ "acls.principal.mapping": { "User:shop": "User:shop" } }, 0), "access-lost")
+    })
+)
+
 describe("after the login has changed", () => {
   const KEYS = { logins: { west: loginAs("KEY") }, west: { principals: { KEY: "mirror", NEXT: "mirror" } } }
 
