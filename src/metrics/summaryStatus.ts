@@ -3,8 +3,8 @@ import { Schema } from "effect"
 import { AdviceStatus, FindingStatus } from "./failoverStatus.ts"
 
 export const CauseStatus = Schema.Struct({
-  /** The code of the finding that gives the headline. A service of release 0.12.0 sends none. */
-  code: Schema.optionalKey(Schema.String),
+  /** The code of the finding that gives the headline. */
+  code: Schema.String,
   /** That of its most severe finding: a problem or a risk. */
   severity: FindingStatus.fields.severity,
   headline: Schema.String,

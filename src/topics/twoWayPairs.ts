@@ -53,6 +53,8 @@ export type TwoWayPairs = ReadonlyMap<string, TwoWayPair>
 
 export const NO_PAIRS: TwoWayPairs = new Map()
 
+export const hasHomes = (pairs: TwoWayPairs, topic: string): boolean => pairs.get(topic)?.hasHomes === true
+
 export interface PairedFlow {
   readonly config: ResolvedConfig
   readonly flow: ResolvedFlow
@@ -190,8 +192,14 @@ export const readPairs = Effect.fnUntraced(function*(
       ...listWriters(onTarget, { name, id: copyId })
     ])
     const obstacle = third === undefined ? read.obstacle : { reason: `flow ${third} writes to it too` }
-    const hasHomes = obstacle === null || ownHomes.has(name) || read.topicsWithHomes.has(name)
-    pairs.set(name, { partner, records: read.records, isPromoted: found?.isPromoted ?? false, obstacle, hasHomes })
+    const isHomed = obstacle === null || ownHomes.has(name) || read.topicsWithHomes.has(name)
+    pairs.set(name, {
+      partner,
+      records: read.records,
+      isPromoted: found?.isPromoted ?? false,
+      obstacle,
+      hasHomes: isHomed
+    })
   }
   return pairs
 })

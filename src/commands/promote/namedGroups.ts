@@ -7,7 +7,7 @@ import { refuse } from "../../flow/commands/sender.ts"
 import { hasMoveEnded, readMovedGroups } from "../../flow/state/flowCommands.ts"
 import { listAllGroups } from "../../kafka/admin/groups.ts"
 import { findHome, isContested } from "../../sync/groups/homes.ts"
-import type { TwoWayPairs } from "../../topics/twoWayPairs.ts"
+import { hasHomes, type TwoWayPairs } from "../../topics/twoWayPairs.ts"
 import type { FlowSession } from "../session/flowSession.ts"
 import { readGroups, readSessionPairs } from "../session/read/flowParts.ts"
 import type { GroupMove, PromoteRequest } from "./report.ts"
@@ -24,7 +24,7 @@ const divideTopics = (group: ListedGroup | undefined, mirrored: ReadonlySet<stri
     const pair = pairs.get(topic)
     return pair?.hasHomes === true ? [{ topic, pair }] : []
   })
-  return { twoWay, oneWay: topics.filter((topic) => pairs.get(topic)?.hasHomes !== true) }
+  return { twoWay, oneWay: topics.filter((topic) => !hasHomes(pairs, topic)) }
 }
 
 /** Null if the command names no group of the flow. */

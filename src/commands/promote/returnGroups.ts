@@ -1,5 +1,6 @@
 /** The stages that move groups back to the flow's source, after `promote --group` has moved them to its target. */
 import { Effect } from "effect"
+import { hasHomes } from "../../topics/twoWayPairs.ts"
 import { makeCommand } from "../../flow/findings/commandText.ts"
 import { CommandError } from "../../flow/commands/sender.ts"
 import { findActiveGroups, keepOffsetsIn } from "../../checks/failover/activity.ts"
@@ -46,7 +47,7 @@ const findActive = Effect.fnUntraced(function*(promotion: Promotion, ids: Readon
   const pairs = yield* readSessionPairs(session, promotion.atStart)
   // In a two-way topic the group may be back already, and group sync then changes its offsets on the target.
   const omitTwoWay = (group: ListedGroup) =>
-    keepOffsetsIn(group, new Set(listTopicsOf(group).values().filter((topic) => pairs.get(topic)?.hasHomes !== true)))
+    keepOffsetsIn(group, new Set(listTopicsOf(group).values().filter((topic) => !hasHomes(pairs, topic))))
   const read = Effect.map(listOnTarget(promotion, ids), (groups) => groups.map(omitTwoWay))
   const copies = new Set(promotion.atStart.inventory.topics.map(({ target }) => target))
   while (true) {
@@ -97,7 +98,7 @@ const translateBack = Effect.fnUntraced(function*(promotion: Promotion, commit: 
       group.id === id && listLateCommits(group, atMove, new Set(atMove.keys())).length > 0
     )
     // In a two-way topic, the other flow moves the group.
-    const isOneWay = ({ sourceTopic }: OffsetRow): boolean => pairs.get(sourceTopic)?.hasHomes !== true
+    const isOneWay = ({ sourceTopic }: OffsetRow): boolean => !hasHomes(pairs, sourceTopic)
     const translate = offsets.translateBack(id, { commit, rewind })
     return Effect.map(translate, (rows) => assessReturn(flow.source, id, rows.filter(isOneWay)))
   })

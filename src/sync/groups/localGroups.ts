@@ -10,6 +10,7 @@
  * (`findFirstCopy`), or a promotion has handed the group back from it (handOvers.ts). Nor is one that an earlier mirror may have synced.
  */
 import { Effect } from "effect"
+import { hasHomes } from "../../topics/twoWayPairs.ts"
 import { type Cut, listPastCuts } from "../../flow/state/cuts.ts"
 import { type FlowCommands, readCommands } from "../../flow/state/flowCommands.ts"
 import type { ControlRecord, ControlRecords } from "../../flow/control/recordKind.ts"
@@ -128,7 +129,7 @@ const makeJudge = ({ isCommitting, listHandOvers, snapshot, synced }: LocalGroup
     if (at.offset === NOT_STARTED || isSynced(group.id, at)) return false
     if (!may("groups", source) || hasMoved(group.id, source) || isAccepted(group.id, at)) return false
     // In a two-way topic, an application has the target's own records to read wherever the copies begin.
-    if (snapshot.pairs.get(source)?.hasHomes !== true) {
+    if (!hasHomes(snapshot.pairs, source)) {
       if (snapshot.isTwoWay(source) !== false) return false
       if (findProgress(snapshot, at) <= findFirstCopy(snapshot, request, lastCuts.get(at.topic))) return false
     }

@@ -1,6 +1,7 @@
 /** Makes the first translation of a group's offsets, from the offset map in memory. compareOffsets.ts takes it from there. Pure. */
 import type { FlowCommands } from "../../flow/state/flowCommands.ts"
 import type { Observed } from "../../flow/findings/observed.ts"
+import { hasHomes } from "../../topics/twoWayPairs.ts"
 import { type GroupPosition, NOT_STARTED } from "../../kafka/admin/groupOffsets.ts"
 import { partitionNameOf } from "../../kafka/wire/partitionName.ts"
 import type { ResumeRequest } from "../../offsets/bounds.ts"
@@ -74,7 +75,7 @@ export const translateGroup = (
     const position = offset === NOT_STARTED
       ? context.findStartOffset(group, partitionNameOf(source))
       : context.findPosition(source)
-    const home = context.snapshot.pairs.get(source.topic)?.hasHomes === true && { hasHome: true as const }
+    const home = hasHomes(context.snapshot.pairs, source.topic) && { hasHome: true as const }
     return listTargets(context.snapshot, { topic, partition }).flatMap((target) => {
       const request = { topic, partition, target, position: position.isKnown ? position.value : 0 }
       const result = position.isKnown
