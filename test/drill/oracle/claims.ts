@@ -1,6 +1,7 @@
 /** A finding of `promote` must be true of its own subject, whether it stops the command or excuses a result. */
 import type { FindingCode } from "../../../src/catalog/catalog.ts"
 import type { Finding } from "../../../src/flow/findings/finding.ts"
+import { SIDES } from "../clusters.ts"
 import type { Invocation } from "../invocation.ts"
 import { KILLED } from "../process.ts"
 import type { Route } from "../setup.ts"
@@ -124,7 +125,9 @@ const EVIDENCE: Partial<Record<FindingCode, (oracle: Oracle, claim: Claim) => bo
   "group-reads-aborted": ({ targets }, { command, name }) =>
     targets.some((log) => log.sliceAborted(hasMovedGroups(command) ? log.committed.get(name) : 0).length > 0),
   "clients-unknown": (_, { direction, world }) => world.site.access.areClientsUnknown(direction.source),
-  "writes-not-blocked": (oracle, { world }) => world.site.access.hasOpenTopics || hasIncident(oracle),
+  "writes-not-blocked": (oracle, { message, world }) =>
+    SIDES.some((side) => message.includes(`blocked on "${side}"`) && world.site.access.hasOpenTopics(side)) ||
+    hasIncident(oracle),
   // No history has such a client, or that many records.
   "client-reads-markers": () => false,
   "share-group-stalls": () => false,

@@ -101,10 +101,10 @@ export class Access {
     return !this.#security[primary].decidesByAcls && this.#security[findOtherSide(primary)].decidesByAcls
   }
 
-  /** A cluster lets everyone write to the applications' topics, because they have no ACL. */
-  get hasOpenTopics(): boolean {
-    const isOpen = ({ acls, decidesByAcls }: Security): boolean => decidesByAcls && acls.isOpenByDefault
-    return !this.#has("restricted") && !this.#has("wide") && Object.values(this.#security).some(isOpen)
+  /** The cluster lets everyone write to the applications' topics, because they have no ACL. */
+  hasOpenTopics(side: Side): boolean {
+    const { acls, decidesByAcls } = this.#security[side]
+    return !this.#has("restricted") && !this.#has("wide") && decidesByAcls && acls.isOpenByDefault
   }
 
   /** The owners grant on the other cluster what the file does not copy, as they must before a move. */
