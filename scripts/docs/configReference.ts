@@ -99,7 +99,24 @@ flows:
   anchors under such keys.
 - The file, and each file that it refers to, may be UTF-8, or UTF-16 with a byte order mark. A value in another encoding is an error.
   onceover reports non-breaking spaces, invisible characters and typographic quotes with their line and column.
-- [Limits](guarantees.md#sizes) states how large a file, a list and a pattern may be.
+
+## Limits
+
+onceover refuses a configuration that exceeds one of these limits. Within them, the cost of loading it grows linearly.
+
+| in a configuration | limit |
+| --- | --- |
+| a file, also a referenced file or a checkpoint | 10,000,000 bytes |
+| values, including the entries of lists and maps, with every YAML alias expanded | 100,000 |
+| the text of all values, and that of all references | 100,000,000 characters each |
+| nesting | 50 levels |
+| flows | 1,000 |
+| clusters | 2,000 |
+| a flow's transforms, and its predicates | 1,000 each |
+| a list of patterns, paths or header keys that is written with commas | 100,000 entries |
+| a pattern | 1,000,000 characters |
+| groups within groups in a pattern | 1,000 levels |
+| the problems that a refusal lists | 100 |
 
 ## References
 
