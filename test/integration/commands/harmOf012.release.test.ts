@@ -2,33 +2,40 @@
  * The changelog's checks for the harm of 0.12.0. In each test the real 0.12.0 does one harm, with a file of its own. Both clusters have
  * allow.everyone.if.no.acl.found=true.
  */
-import { readFileSync, writeFileSync } from "node:fs"
+import { writeFileSync } from "node:fs"
 import { join } from "node:path"
-import { afterAll, assert, beforeAll, expect, it, type TestContext } from "vitest"
+import { afterAll, assert, beforeAll, expect, it } from "vitest"
 import { isPrintedCommand } from "../../../scripts/docs/runbooks/page.ts"
 import { allow, deny, undeny } from "../../kit/acls.ts"
 import { createTopic, createTopics, deleteTopics } from "../../kit/admin.ts"
 import { readTopics } from "../../kit/auditor.ts"
 import { type Bootstrap, load } from "../../kit/loader.ts"
-import { type Config, type Onceover, runOnceover, startOnceover, type StartOptions } from "../../kit/onceover.ts"
-import { versions } from "../../kit/paths.ts"
-import { buildRelease } from "../../kit/releases.ts"
+import { type Config, runOnceover } from "../../kit/onceover.ts"
 import { configureUser, login, toProperties } from "../../kit/scram.ts"
 import { until } from "../../kit/until.ts"
-import { consume, startSecuredPair } from "../security/securedPair.ts"
-import { follow, type Installation } from "./changelog.ts"
-import { CARD, produce, readValues, untilValues, WAIT } from "./harmedSite.ts"
+import { consume } from "../security/securedPair.ts"
+import { follow } from "./changelog.ts"
+import {
+  CARD,
+  type EarlierPair,
+  makeInstallation,
+  makePairConfig,
+  makeTopicFlow,
+  produce,
+  readTable,
+  readValues,
+  startEarlierPair,
+  stop,
+  untilValues,
+  WAIT
+} from "./harmedSite.ts"
 
 const DENIED = /Topic authorization failed/i
-/** A busy broker can take long to load its coordinators. */
-const RUN = ["run", "--wait-for-clusters"]
 
-let pair: Awaited<ReturnType<typeof startSecuredPair>>
-let earlierProgram: string
+let pair: EarlierPair
 
 beforeAll(async () => {
-  pair = await startSecuredPair({ eastVersion: versions.kafka, isOpenByDefault: true })
-  earlierProgram = await buildRelease("0.12.0", pair.folder)
+  pair = await startEarlierPair("0.12.0", { isOpenByDefault: true })
   const users = ["mirror", "payroll", "marketing"]
   await pair.runTools([
     configureUser(pair.west, "admin"),
@@ -37,53 +44,6 @@ beforeAll(async () => {
 }, 600_000)
 afterAll(() => pair.stop())
 
-/** Each flow is named after its topic. */
-const makeFlow = (name: string, settings: Config = {}): Config => ({
-  name,
-  source: "east",
-  target: "west",
-  topics: [name],
-  "group.id": `onceover-${name}`,
-  ...settings
-})
-
-const makeConfig = (name: string, settings: Config): Config => ({
-  clusters: {
-    east: { "bootstrap.servers": pair.east.bootstrap },
-    west: { "bootstrap.servers": pair.west.bootstrap }
-  },
-  flows: [makeFlow(name, settings)]
-})
-
-const makeInstallation = ({ onTestFinished, task }: TestContext) => {
-  const configFile = join(pair.folder, `${task.id}.yaml`)
-  const adapt: Installation["adapt"] = (line) =>
-    line.replace("east-1:9092", pair.east.bootstrap).replace("west-1:9092", pair.west.bootstrap)
-  /** Returns the output of 0.12.0. */
-  const runEarlier = async (config: Config, args = [...RUN, "--until-caught-up"]): Promise<string> => {
-    const options = { config, args, file: configFile, program: earlierProgram, timeoutMs: 2 * WAIT.timeoutMs }
-    const { code, output } = await runOnceover(options)
-    assert.strictEqual(code, 0, output)
-    return output
-  }
-  const startService = async (config: Config, options: Pick<StartOptions, "program"> = {}): Promise<Onceover> => {
-    const service = await startOnceover({ ...options, config, args: RUN, file: configFile })
-    onTestFinished(service.dispose)
-    await service.untilRunning(WAIT.timeoutMs)
-    return service
-  }
-  const edit = (config: Config): void => {
-    const { http } = JSON.parse(readFileSync(configFile, "utf8")) as Config
-    writeFileSync(configFile, JSON.stringify({ ...config, http }))
-  }
-  return { adapt, configFile, edit, runEarlier, startService }
-}
-
-const stop = async (service: Onceover): Promise<void> => {
-  await service.kill("SIGTERM")
-  await service.exit()
-}
-
 /** Returns the settings of a flow whose module has this function. */
 const writeModule = (name: string, transform: string): Config => {
   const path = join(pair.folder, `${name}.mjs`)
@@ -91,17 +51,13 @@ const writeModule = (name: string, transform: string): Config => {
   return { transforms: [name], [`transforms.${name}.type`]: "module", [`transforms.${name}.path`]: path }
 }
 
-/** What an application has that keeps each key's last value. */
-const readTable = async (cluster: Bootstrap, topic: string): Promise<Record<string, string | null>> =>
-  Object.fromEntries((await readTopics(cluster, [topic])).map(({ key, value }) => [key, value && String(value)]))
-
 it.concurrent("finds the records that were written after a promotion, and restores the current values", async (context) => {
   const { east, west } = pair
-  const site = makeInstallation(context)
+  const site = makeInstallation(pair, context)
   const topics = ["orders", "prices"]
   const config = {
     clusters: { east: login(east, "mirror"), west: login(west, "mirror") },
-    flows: [makeFlow("orders", { topics, "replication.policy": "identity", "group.protocol": "consumer" })]
+    flows: [makeTopicFlow("orders", { topics, "replication.policy": "identity", "group.protocol": "consumer" })]
   }
   const write = (cluster: Bootstrap, count: number, value: string) =>
     load(
@@ -144,9 +100,9 @@ it.concurrent("finds the records that were written after a promotion, and restor
 })
 
 it.concurrent("finds the mask that never applied, and replaces its copy", async (context) => {
-  const site = makeInstallation(context)
+  const site = makeInstallation(pair, context)
   const maskTopic = (pattern: string) =>
-    makeConfig("cards", {
+    makePairConfig(pair, "cards", {
       transforms: ["mask"],
       "transforms.mask.type": "MaskJson",
       "transforms.mask.fields": "card",
@@ -173,10 +129,10 @@ it.concurrent("finds the mask that never applied, and replaces its copy", async 
 })
 
 it.concurrent("finds the tombstones from an undefined value, and replaces their copy", async (context) => {
-  const site = makeInstallation(context)
+  const site = makeInstallation(pair, context)
   const unwrap = "({ value: JSON.stringify(JSON.parse(record.value).payload) })"
   const settings = writeModule("unwrap", `(record) => ${unwrap}`)
-  const config = makeConfig("profiles", settings)
+  const config = makePairConfig(pair, "profiles", settings)
   await createTopic(pair.east, "profiles", { configs: { "cleanup.policy": "compact" } })
   const values = [`{"payload":{"tier":1}}`, `{"ping":true}`]
   await load(pair.east, values.map((value) => ({ topic: "profiles", partition: 0, key: "alice", value })))
@@ -186,7 +142,7 @@ it.concurrent("finds the tombstones from an undefined value, and replaces their 
   await follow("Tombstones from an undefined value", site, async ({ run, runNext }) => {
     const verify = (exitCode: number) => run("bin/onceover verify onceover.yaml --topic profiles", exitCode)
     assert.match(await runNext(1), /transform "unwrap" failed on offset 1 of profiles/)
-    site.edit(makeConfig("profiles", { ...settings, "errors.tolerance": "all" }))
+    site.edit(makePairConfig(pair, "profiles", { ...settings, "errors.tolerance": "all" }))
     assert.match(await verify(1), /stale +key "alice"/)
 
     writeModule("unwrap", `(record) => "payload" in JSON.parse(record.value) ? ${unwrap} : null`)
@@ -201,8 +157,8 @@ it.concurrent("finds the tombstones from an undefined value, and replaces their 
 
 it.concurrent("finds the excluded history in a refilled copy, and starts the flow afresh", async (context) => {
   const { east, west } = pair
-  const site = makeInstallation(context)
-  const startAt = (start: string) => makeConfig("events", { "auto.offset.reset": start })
+  const site = makeInstallation(pair, context)
+  const startAt = (start: string) => makePairConfig(pair, "events", { "auto.offset.reset": start })
   await createTopic(east, "events")
   await produce(east, "events", "excluded")
   await site.runEarlier(startAt("latest"))
@@ -212,7 +168,7 @@ it.concurrent("finds the excluded history in a refilled copy, and starts the flo
   assert.deepStrictEqual(await readValues(west, "east.events"), ["wanted"])
   await deleteTopics(west, ["east.events"])
   // With --until-caught-up, 0.12.0 often fails before a refill.
-  const earlier = await site.startService(startAt("latest"), { program: earlierProgram })
+  const earlier = await site.startService(startAt("latest"), { program: pair.earlierProgram })
   await untilValues(west, "east.events", ["excluded", "wanted"])
   await stop(earlier)
 
@@ -232,14 +188,14 @@ it.concurrent("finds the excluded history in a refilled copy, and starts the flo
 
 it.concurrent("finds another flow's login on a copy, and revokes it", async (context) => {
   const { east, west } = pair
-  const site = makeInstallation(context)
+  const site = makeInstallation(pair, context)
   const owners = Object.entries({ salaries: "payroll", clicks: "marketing" })
   const config = {
     clusters: Object.fromEntries(
       owners.flatMap(([, user]) => [[`east-${user}`, login(east, user)], [`west-${user}`, login(west, user)]])
     ),
     flows: owners.map(([topic, user]) =>
-      makeFlow(topic, { source: `east-${user}`, target: `west-${user}`, "replication.policy": "identity" })
+      makeTopicFlow(topic, { source: `east-${user}`, target: `west-${user}`, "replication.policy": "identity" })
     )
   }
   await createTopics(east, owners.map(([topic]) => ({ topic })))
@@ -272,18 +228,18 @@ it.concurrent("finds another flow's login on a copy, and revokes it", async (con
 })
 
 it.concurrent("finds a key in two partitions, and places the copy by key", async (context) => {
-  const site = makeInstallation(context)
+  const site = makeInstallation(pair, context)
   const settings = writeModule("lower", "(record) => ({ ...record, key: String(record.key).toLowerCase() })")
   const countPartitions = async () =>
     new Set((await readTopics(pair.west, ["east.users"])).map(({ partition }) => partition)).size
   await createTopic(pair.east, "users", { partitions: 2 })
   await load(pair.east, ["Alice", "ALICE"].map((key, partition) => ({ topic: "users", partition, key, value: key })))
-  await site.runEarlier(makeConfig("users", settings))
+  await site.runEarlier(makePairConfig(pair, "users", settings))
   assert.strictEqual(await countPartitions(), 2)
 
-  const service = await site.startService(makeConfig("users", { ...settings, partitioning: "source" }))
+  const service = await site.startService(makePairConfig(pair, "users", { ...settings, partitioning: "source" }))
   await follow("A key in two partitions", site, async ({ run, runNext }) => {
-    site.edit(makeConfig("users", { ...settings, partitioning: "key" }))
+    site.edit(makePairConfig(pair, "users", { ...settings, partitioning: "key" }))
     assert.match(await runNext(1), /misplaced +target partition \d offset 0/)
 
     await service.kill("SIGHUP")

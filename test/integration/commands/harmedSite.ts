@@ -1,9 +1,12 @@
 /**
- * A site on real brokers that the real 0.11.0 harms in six ways, and that is then upgraded. Two things are imitated: the registries are
+ * Sites on real brokers that a real earlier release harms. On the pair of `startEarlierPair`, each test does one harm, with a file of its own.
+ *
+ * `startHarmedSite` has 0.11.0 harm one site in six ways, and then upgrades it. Two things are imitated there: the registries are
  * the kit's doubles, and a DeleteRecords request takes the place of the day after which the broker would delete the merged topic's copies.
  */
-import { rmSync } from "node:fs"
-import { assert } from "vitest"
+import { readFileSync, rmSync, writeFileSync } from "node:fs"
+import { join } from "node:path"
+import { assert, type TestContext } from "vitest"
 import { encodePrefix } from "../../../src/mirror/transforms/fields/wireFormat.ts"
 import { allow, authorizer } from "../../kit/acls.ts"
 import { createTopic, createTopics, deleteRecords, endOffsets, topicConfigs } from "../../kit/admin.ts"
@@ -13,15 +16,19 @@ import { type KafkaCluster, startClusters } from "../../kit/kafka.ts"
 import { startConsumer } from "../../kit/liveClients.ts"
 import { type Bootstrap, load, openLoader } from "../../kit/loader.ts"
 import { untilApplied } from "../../kit/metadataLog.ts"
-import { type Config, runOnceover, startOnceover } from "../../kit/onceover.ts"
-import { makeWorkFolder } from "../../kit/paths.ts"
+import { type Config, type Onceover, runOnceover, startOnceover, type StartOptions } from "../../kit/onceover.ts"
+import { makeWorkFolder, versions } from "../../kit/paths.ts"
 import { type RegistryDouble, startRegistry } from "../../kit/registry.ts"
-import { buildRelease } from "../../kit/releases.ts"
+import { buildRelease, type Release } from "../../kit/releases.ts"
 import { configureUser, login, requireScram, runKafkaTools } from "../../kit/scram.ts"
 import { until } from "../../kit/until.ts"
+import { startSecuredPair } from "../security/securedPair.ts"
+import type { Installation } from "./changelog.ts"
 
 export const WAIT = { everyMs: 1_000, timeoutMs: 120_000 }
 const DAY_MS = 86_400_000
+/** A busy broker can take long to load its coordinators. */
+const RUN = ["run", "--wait-for-clusters"]
 
 export const CARD = "4111111111111111"
 /** `MaskJson` fails on it, because NaN is not JSON. */
@@ -50,6 +57,70 @@ export const untilValues = (cluster: Bootstrap, topic: string, expected: Readonl
       what: () => `${topic} to have [${expected}], and not [${found}]`
     }
   )
+}
+
+/** What an application has that keeps each key's last value. */
+export const readTable = async (cluster: Bootstrap, topic: string): Promise<Record<string, string | null>> =>
+  Object.fromEntries((await readTopics(cluster, [topic])).map(({ key, value }) => [key, value && String(value)]))
+
+export const startEarlierPair = async (release: Release, { isOpenByDefault = false } = {}) => {
+  const pair = await startSecuredPair({ eastVersion: versions.kafka, isOpenByDefault })
+  return { ...pair, earlierProgram: await buildRelease(release, pair.folder) }
+}
+
+export type EarlierPair = Awaited<ReturnType<typeof startEarlierPair>>
+
+/** The flow is named after its topic. */
+export const makeTopicFlow = (name: string, settings: Config = {}): Config => ({
+  name,
+  source: "east",
+  target: "west",
+  topics: [name],
+  "group.id": `onceover-${name}`,
+  ...settings
+})
+
+export const makePairConfig = ({ east, west }: EarlierPair, name: string, settings: Config): Config => ({
+  clusters: {
+    east: { "bootstrap.servers": east.bootstrap },
+    west: { "bootstrap.servers": west.bootstrap }
+  },
+  flows: [makeTopicFlow(name, settings)]
+})
+
+export const makeInstallation = (pair: EarlierPair, { onTestFinished, task }: TestContext) => {
+  const configFile = join(pair.folder, `${task.id}.yaml`)
+  const adapt: Installation["adapt"] = (line) =>
+    line.replace("east-1:9092", pair.east.bootstrap).replace("west-1:9092", pair.west.bootstrap)
+  /** Returns the output of the earlier release. */
+  const runEarlier = async (config: Config, args = [...RUN, "--until-caught-up"]): Promise<string> => {
+    const { code, output } = await runOnceover({
+      // The file outlives this run, and another test may have its port by then.
+      config: { ...config, http: { listen: false } },
+      args,
+      file: configFile,
+      program: pair.earlierProgram,
+      timeoutMs: 2 * WAIT.timeoutMs
+    })
+    assert.strictEqual(code, 0, output)
+    return output
+  }
+  const startService = async (config: Config, options: Pick<StartOptions, "program"> = {}): Promise<Onceover> => {
+    const service = await startOnceover({ ...options, config, args: RUN, file: configFile })
+    onTestFinished(service.dispose)
+    await service.untilRunning(WAIT.timeoutMs)
+    return service
+  }
+  const edit = (config: Config): void => {
+    const { http } = JSON.parse(readFileSync(configFile, "utf8")) as Config
+    writeFileSync(configFile, JSON.stringify({ ...config, http }))
+  }
+  return { adapt, configFile, edit, runEarlier, startService }
+}
+
+export const stop = async (service: Onceover): Promise<void> => {
+  await service.kill("SIGTERM")
+  await service.exit()
 }
 
 /** Runs the indexer's instance on west until it has read this page. Returns all that it has read. */
