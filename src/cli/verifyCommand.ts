@@ -324,7 +324,13 @@ const formatSummary = ({ equal, flows, limitedBy = [] }: VerifyReport, detail: D
     ...(flows.some((flow) => flow.contentsCompared === false)
       ? ["Values and headers were not compared, because a transform is not deterministic."]
       : []),
-    ...(backlog > 0 ? [`${formatBacklog(backlog)}; use run --until-caught-up first.`] : []),
+    ...(backlog > 0
+      ? [
+        `${
+          formatBacklog(backlog)
+        }; run the flow until it has caught up, unless its status shows that topic as promoted or blocked.`
+      ]
+      : []),
     ...(leftOut.length > 0 ? [`Left out: ${leftOut.join("; ")}.`] : []),
     ...(limitedBy.length > 0 ? [`Limited by ${limitedBy.join(", ")}.`] : []),
     ...(warnings > 0 ? [`See ${pluralize(warnings, "warning")} ${detail === "brief" ? "below" : "above"}.`] : [])

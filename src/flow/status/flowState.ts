@@ -446,10 +446,11 @@ export class FlowState {
     return at !== undefined && this.isNonRetriable(at)
   }
 
-  /** The names of the partitions that a non-retriable error blocks, in any process. */
-  listRejected(): ReadonlySet<string | null> {
+  /** The partitions that a non-retriable error blocks, in any process, each with its message. */
+  mapRejections(): ReadonlyMap<string | null, string> {
     const own = this.blocks.filter((one) => this.isRejection(one))
-    return new Set([...own, ...this.peers.problems.filter(({ isRejected }) => isRejected)].map(nameSubject))
+    const all = [...this.peers.problems.filter(({ isRejected }) => isRejected), ...own]
+    return new Map(all.map((one) => [nameSubject(one), one.message]))
   }
 
   /** The partition's records per second, in all processes. */

@@ -165,7 +165,7 @@ const findStalledPartitions = (view: ServiceView, wallMs: number): ReadonlyArray
   const held = new Set(
     [OPEN_TRANSACTIONS, TRUNCATIONS].flatMap((owner) => state.problems.listOf(owner)).map(nameSubject)
   )
-  const rejected = state.listRejected()
+  const rejected = state.mapRejections()
   const isRejected = (at: PartitionState): boolean => rejected.size > 0 && rejected.has(partitionNameOf(at))
   const isIdle = (at: PartitionState): boolean => (at.polledAtMs ?? 0) - (at.advancedAtMs ?? Infinity) > maxIdleMs
   const stalled = state.partitions.values().filter((at) =>
@@ -173,7 +173,10 @@ const findStalledPartitions = (view: ServiceView, wallMs: number): ReadonlyArray
   )
   return [...Map.groupBy(stalled, ({ topic }) => topic)].map(([topic, partitions]) => {
     const since = formatTime(partitions[0]?.advancedAtMs ?? state.createdAtMs)
-    const message = `the flow has mirrored none of the waiting records of ${listPartitions(partitions)} since ${since}`
+    // A command reads only the verdict, and would otherwise not know the reason.
+    const [reason] = partitions.flatMap((at) => rejected.get(partitionNameOf(at)) ?? [])
+    const what = `the flow has mirrored none of the waiting records of ${listPartitions(partitions)} since ${since}`
+    const message = reason === undefined ? what : `${what}: ${reason}`
     const command = makeCommand(
       "resume",
       file,
@@ -182,7 +185,7 @@ const findStalledPartitions = (view: ServiceView, wallMs: number): ReadonlyArray
     const advice = state.topicStates.get(topic) === "paused"
       ? { remedies: [{ text: "The topic is paused. To mirror them", command }] }
       : partitions.every(isRejected)
-      ? { remedies: [{ text: "A record cannot be mirrored. The status of any process has the reason and its remedy" }] }
+      ? { remedies: [{ text: "A record cannot be mirrored. The status of any process has the remedy" }] }
       : referToReaders(view, partitions)
     return makeFinding("partition-stalled", aboutTopic(topic), message, advice)
   })

@@ -19,15 +19,15 @@ const makeStalledWorld = Effect.gen(function*() {
 })
 
 itVirtual.each(["promote", "promote --group app"])(
-  "%s refuses without waiting out a stall, repeats the flow's advice, and works once that is fixed",
+  "%s refuses without waiting out a stall, names its cause, and works once that is fixed",
   (line) =>
     Effect.gen(function*() {
       const world = yield* makeStalledWorld
       const report = yield* Effect.timeout(world.run(line, 1), STALL_MS)
       const { message, outcome, remedies } = report.find("backlog", "orders")
       assert.strictEqual(outcome, "stops")
-      assert.include(message, "1 record is not mirrored in orders: the flow has mirrored none")
-      assert.include(remedies[0].text, "The status of any process has the reason")
+      assert.match(message, /^1 record is not mirrored in orders: .*max\.message\.bytes/)
+      assert.include(remedies[0].text, "The status of any process has the remedy")
       world.west.configure("topic", "orders", { "max.message.bytes": "10000" })
       assert.isTrue((yield* world.run(line)).flows[0].groupsMoved)
     })
