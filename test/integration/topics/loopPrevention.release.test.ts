@@ -97,7 +97,8 @@ describe("active/active", () => {
       ] as const
       for (const [cluster, topic, count] of places) {
         await until(async () => (await ids(cluster, topic)).length >= count, {
-          timeoutMs: 60_000,
+          // Nine flows create their internal topics first, which takes a busy machine over a minute.
+          timeoutMs: 180_000,
           what: () => `${count} records in ${topic}; the log ends with\n${mirror.output().slice(-3_000)}`
         })
       }
