@@ -24,7 +24,9 @@ const releases = {}
 
 beforeAll(async () => {
   const archive = join(folder, "release.tar")
-  execFileSync("git", ["archive", "--output", archive, COMMITS[PREVIOUS_RELEASE], "src", "package.json"], { cwd: projectRoot })
+  execFileSync("git", ["archive", "--output", archive, COMMITS[PREVIOUS_RELEASE], "src", "package.json"], {
+    cwd: projectRoot
+  })
   execFileSync("tar", ["-xf", archive, "-C", folder])
   releases.previous = await load(folder)
   releases.current = await load(projectRoot)
@@ -51,22 +53,25 @@ const summarize = (release, records, own = []) => {
   return release.summarizeFlow({ ...WELL, flow: { ...WELL.flow, state: "blocked" }, problems })
 }
 
-it.each([["previous", "current"], ["current", "previous"]])("the %s release shows what the %s one reports", (...names) => {
-  const [reader, writer] = names.map((name) => releases[name])
-  const state = makeState(writer)
-  const conflict = makeFinding("config-conflict", aboutTopic("logs"), "it differs")
-  state.problems.report({ name: "refresh" }, [makeFinding("flow-blocked", aboutFlow("flow"), "no metadata")])
-  state.problems.report({ name: "acls", isTask: true }, [makeFinding("task-failed", aboutFlow("flow"), "denied")])
-  state.problems.report({ name: "settings", isTask: true }, [conflict])
-  for (const own of [[], makeState(reader).blocks]) {
-    const { causes, failover } = summarize(reader, write(writer, state), own)
-    assert.deepStrictEqual(causes.map(({ code, headline }) => [code, headline]), [
-      ["flow-blocked", "the flow is blocked in instance b"],
-      ["partition-blocked", "1 partition is blocked (orders-0)"],
-      ["task-failed", `the task "acls" has a problem`],
-      ["config-conflict", "the clusters disagree on a config of topic logs"]
-    ])
-    assert.strictEqual(failover.verdict, "NOT ready: 1 partition is blocked")
-    assert.strictEqual(causes[1].remedyLines.at(-1).text, "onceover skip")
+it.each([["previous", "current"], ["current", "previous"]])(
+  "the %s release shows what the %s one reports",
+  (...names) => {
+    const [reader, writer] = names.map((name) => releases[name])
+    const state = makeState(writer)
+    const conflict = makeFinding("config-conflict", aboutTopic("logs"), "it differs")
+    state.problems.report({ name: "refresh" }, [makeFinding("flow-blocked", aboutFlow("flow"), "no metadata")])
+    state.problems.report({ name: "acls", isTask: true }, [makeFinding("task-failed", aboutFlow("flow"), "denied")])
+    state.problems.report({ name: "settings", isTask: true }, [conflict])
+    for (const own of [[], makeState(reader).blocks]) {
+      const { causes, failover } = summarize(reader, write(writer, state), own)
+      assert.deepStrictEqual(causes.map(({ code, headline }) => [code, headline]), [
+        ["flow-blocked", "the flow is blocked in instance b"],
+        ["partition-blocked", "1 partition is blocked (orders-0)"],
+        ["task-failed", `the task "acls" has a problem`],
+        ["config-conflict", "the clusters disagree on a config of topic logs"]
+      ])
+      assert.strictEqual(failover.verdict, "NOT ready: 1 partition is blocked")
+      assert.strictEqual(causes[1].remedyLines.at(-1).text, "onceover skip")
+    }
   }
-})
+)
