@@ -123,12 +123,12 @@ const withArchived = (facts: PartitionFacts, passed: number, archived: RangeSet)
   }
 
 /** Whether the group has moved since the previous poll, in either direction. The first poll counts as a move. */
-const hasMoved = (before: PartitionState, facts: PartitionFacts, lag: number): boolean => {
+const hasMoved = (before: PartitionState, facts: PartitionFacts, mirrored: RangeSet, lag: number): boolean => {
   if (before.lag === null) return true
   const processed = facts.end - lag - (before.end - before.lag)
-  // The lag also shrinks when the source deletes waiting records.
-  const deleted = before.position === null ? 0 : Math.max(0, facts.logStart - before.position)
-  return processed < 0 || processed > deleted
+  // The lag also shrinks when the source deletes waiting records. Kafka Streams deletes processed ones just as fast.
+  const deleted = between(before.position ?? facts.logStart, facts.logStart)
+  return processed < 0 || processed > size(subtract(deleted, union(mirrored, facts.done ?? [])))
 }
 
 /**
@@ -137,7 +137,7 @@ const hasMoved = (before: PartitionState, facts: PartitionFacts, lag: number): b
  */
 const storeAccount = (state: PartitionState, facts: PartitionFacts, mirrored: RangeSet, polledAtMs: number): void => {
   const { held, lag, position, waiting } = accountFor(facts)
-  if (lag === 0 || hasMoved(state, facts, lag)) {
+  if (lag === 0 || hasMoved(state, facts, mirrored, lag)) {
     state.advancedAtMs = polledAtMs
     // The first poll cannot know for how long these records have waited.
     state.isLagUntimed = lag > 0 && state.lag === null

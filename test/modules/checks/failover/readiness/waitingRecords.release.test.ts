@@ -55,6 +55,17 @@ describe.each(["share", "consumer"])("in %s mode", (protocol) => {
       assert.lengthOf(world.log.filter((line) => line.includes("no longer has offsets 3 to 5")), 1)
     })))
 
+  it("a partition stays ready if its records are deleted as soon as the flow has fetched them, as Kafka Streams does", () =>
+    inVirtualTime(Effect.gen(function*() {
+      const world = yield* startStandby()
+      for (let end = 3; end < 2_000; end++) {
+        world.east.write("orders", "x")
+        world.east.deleteRecords("orders", 0, end)
+        yield* Effect.sleep(50)
+      }
+      assert.isEmpty(world.log.filter((line) => line.includes("has mirrored none of the waiting records")))
+    })))
+
   it("raising a timestamp limit is the first next step, and mirrors every record", () =>
     inVirtualTime(Effect.gen(function*() {
       const world = yield* startStandby()
